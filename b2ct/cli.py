@@ -16,7 +16,7 @@ from b2ct.commands._renamed import add_old_options
 from b2ct.commands._workstation import require_system
 from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 from b2ct.system.gc_tuning import collect_rarely
 from b2ct.text import debug
 from b2ct.text.console import replace_unencodable_text

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from b2ct.node.client import DEFAULT_ENDPOINT, Client
+from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client
 from benchmarks.guard import TEMPLATE, VM_POOL_CALL, timed_call
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import UserCloud

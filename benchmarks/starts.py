@@ -20,7 +20,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from b2ct.load import load_site
-from b2ct.node.vms import ACTIVE, PENDING, RUNNING
+from b2ct.shared.node.vms import ACTIVE, PENDING, RUNNING
 from tests.opennebula.alone import RealCloud, isolate, vm_start_settings
 from tests.support.waiting import until
 

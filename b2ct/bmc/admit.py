@@ -14,8 +14,8 @@ from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.inventory.secrets import BMC_PASSWORDS
 from b2ct.load import VAULT_FILE, LoadedSite, Secrets
 from b2ct.model import Erase, ResolvedNode
-from b2ct.node.user_text import printable
 from b2ct.remote.connection import Connection
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_count
 
 

@@ -16,7 +16,7 @@ from b2ct.bmc.isos import Iso
 from b2ct.bmc.serve import IsoOffer, IsoServer
 from b2ct.errors import B2ctError
 from b2ct.model import ReleaseId
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_time
 
 #: The pause between two polls of a BMC or a node.

@@ -14,11 +14,11 @@ from pydantic import BaseModel
 from b2ct.derived.datastore_folders import datastore_location, nfs_mounts
 from b2ct.errors import B2ctError
 from b2ct.model import Site
-from b2ct.node.packing import script
-from b2ct.node.programs.deployed.rules import THIS_NODE, Edit
-from b2ct.node.user_text import printable
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.deployed.rules import THIS_NODE, Edit
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import say
 
 _COROSYNC_OPTIONS: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_members"}
@@ -59,7 +59,7 @@ class NodeState(BaseModel, frozen=True):
     """What the node program ``deployed`` reports about one node.
 
     ``edits`` are the unsafe changes of site.yml that the node found by itself. Each other field is
-    explained by the function of the same name in ``b2ct.node.programs.deployed.state``.
+    explained by the function of the same name in ``b2ct.shared.node.programs.deployed.state``.
     """
 
     edits: tuple[Edit, ...]

@@ -13,17 +13,17 @@ from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
-from b2ct.node.lists import MAX_LISTED, numbered, short_list
-from b2ct.node.network_drivers import NAT_BRIDGE
-from b2ct.node.programs.deployed.rules import Edit
-from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import parse_pools, pools_script
 from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.shared.node.lists import MAX_LISTED, numbered, short_list
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.programs.deployed.rules import Edit
+from b2ct.shared.node.user_text import number_of, printable, text_of
 from b2ct.text.console import say
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+    from b2ct.shared.opennebula.pools import Pools
 
 Variables = Mapping[str, Any]
 _DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
@@ -34,7 +34,7 @@ def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
 
     If oned cannot be queried, only print a note: the deployment may be needed to repair oned.
     """
-    from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+    from b2ct.shared.node.client import OneError
 
     control_nodes = nodes.site.with_role(Role.CONTROL)
     frontends = [
@@ -54,7 +54,7 @@ def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
 
 def _edits_on_frontend(nodes: DeployedNodes, name: str) -> Iterator[Edit]:
     """Query oned on the named front-end, and yield the edits that conflict with its objects."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+    from b2ct.shared.opennebula.pools import Pools
 
     variables = nodes.targets[name].variables
     frontend = Frontend.of(name, variables)
@@ -95,7 +95,7 @@ def _host_edits(
     A host is cut off if it was a node, site.yml no longer has it, and it thereby loses its cluster,
     its NAT network or the resolution of its name.
     """
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
+    from b2ct.shared.opennebula import host_changes
 
     site = nodes.site
     etc_hosts = nodes.states[frontend].etc_hosts
@@ -174,7 +174,7 @@ def _new_vlans(nodes: DeployedNodes) -> set[str]:
 
 def _network_edits(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterator[Edit]:
     """Yield the edits of virtual networks that the Ansible module would refuse."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import network_changes
+    from b2ct.shared.opennebula import network_changes
 
     desired_networks = variables.get("opennebula_objects_networks", ())
     for refusal in network_changes.refusals(pools, desired_networks, new_vlans):
@@ -227,7 +227,7 @@ def _nat_edits(
 
 def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
     """Yield edits that replace an address range that is still in use."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges, record
+    from b2ct.shared.opennebula import lost, ranges, record
 
     networks = variables.get("opennebula_objects_networks", ())
     requested = {network["name"]: record.requested_ranges(network) for network in networks}
@@ -245,8 +245,8 @@ def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
 def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
     """Yield edits of existing datastores that would strand their images or VMs."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Vm
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
+    from b2ct.shared.node.vms import Vm
+    from b2ct.shared.opennebula import datastore_changes
 
     stores_by_name = {
         text_of(datastore, "NAME"): datastore for datastore in oned.pool("one.datastorepool.info")

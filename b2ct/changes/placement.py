@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from b2ct.changes.nodes import DeployedNodes
 from b2ct.check.report import short_list
 from b2ct.derived.pair import front_end_pair
-from b2ct.node.programs.deployed.rules import Edit
+from b2ct.shared.node.programs.deployed.rules import Edit
 
 
 def _group_members(nodes: DeployedNodes, group: str) -> list[str]:

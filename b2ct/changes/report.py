@@ -12,7 +12,7 @@ from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import Site
 from b2ct.model.changes import ChangeClass, RiskWord, on_change
-from b2ct.node.programs.deployed.rules import PROCEDURES, Edit
+from b2ct.shared.node.programs.deployed.rules import PROCEDURES, Edit
 
 
 @dataclass(frozen=True)

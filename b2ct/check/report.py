@@ -12,7 +12,7 @@ from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Fault, Hazard, Note, Problem
 from b2ct.model import Site
 from b2ct.model.nodes.risks import Risk
-from b2ct.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
+from b2ct.shared.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
 
 #: The settings that select the nodes' releases, for ``depends_on``.
 RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))

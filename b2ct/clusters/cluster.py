@@ -13,7 +13,7 @@ from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts, open_hosts
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import ClusterState
+    from b2ct.shared.cluster_state import ClusterState
 
 CRM_MON: Final = "crm_mon --one-shot --inactive --output-as=xml"
 
@@ -25,7 +25,7 @@ def read_cluster(crm_mon_xml: str) -> ClusterState:
     """
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import parse_crm_mon
+    from b2ct.shared.cluster_state import parse_crm_mon
 
     return parse_crm_mon(crm_mon_xml)
 

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, parse_node_status, status_script
 from b2ct.compat.aliases import with_old_keys
-from b2ct.node.programs import fence
 from b2ct.remote.liveness import FENCE_PROGRAM
+from b2ct.shared.node.programs import fence
 
 #: DRBD's disk state for a replica that has all data.
 _UP_TO_DATE: Final = "UpToDate"

@@ -19,9 +19,9 @@ from typing import IO, Final
 
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.errors import B2ctError
-from b2ct.node.packing import script
-from b2ct.node.programs import drill_writer
 from b2ct.remote.connection import Connection, NodeBackend
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs import drill_writer
 from b2ct.text import debug
 
 #: Runs on the active node, and refuses to write unless the volume is mounted.

@@ -120,7 +120,7 @@ def _parse_member_status(san: San, name: str, result: CommandResult) -> MemberSt
         return MemberStatus(name, error=result.reason)
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.san import active_paths
+    from b2ct.shared.san import active_paths
 
     outputs = parse_sections(result.text)
     paths = {disk: active_paths(outputs.get(f"disk {disk}", "")) for disk in san.luns}

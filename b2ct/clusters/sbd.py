@@ -101,7 +101,7 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
         return SbdStatus(name, error=result.reason)
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.watchdog import (
+    from b2ct.shared.watchdog import (
         SOFTDOG_IDENTITY,
         kernel_name,
     )
@@ -132,7 +132,7 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
 
 def _parse_disk(device: str, output: str) -> SbdDisk:
     """Parse an SBD disk's header and slots; the timeouts are 0 if the header is unreadable."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import read_header, read_slots
+    from b2ct.shared.sbd import read_header, read_slots
 
     header = read_header(output)
     if header is None:
@@ -159,7 +159,7 @@ def _check_disks(site: Site, member: SbdStatus) -> Iterator[str]:
     """Yield problems with SBD's disks: not in use, unreadable, or with other timeouts."""
     # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
     # it.
-    from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, udev_links
+    from b2ct.shared.san import Lun, udev_links
 
     devices = {disk.device.rpartition("/")[2] for disk in member.disks}
     for name, lun in _sbd_section(site).disks.items():

@@ -25,9 +25,9 @@ from b2ct.deploy import mitogen
 from b2ct.deploy.events import Event, Result, Status, StillRunning, Waiting, parse_event
 from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.own_playbooks import WATCH_ENV_VAR
-from b2ct.node.programs.transfers import WAITING
 from b2ct.remote.fleet import ssh_setting
 from b2ct.remote.hosts import MAX_CONNECTIONS
+from b2ct.shared.node.programs.transfers import WAITING
 from b2ct.system.process import tied
 from b2ct.system.workstation import ansible_locale
 from b2ct.text import debug

@@ -31,9 +31,9 @@ from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
 from b2ct.inventory.shared import SITE_FILE, SharedValue
 from b2ct.model.opennebula.lines import TABLE
-from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
+from b2ct.shared.node.packing import script_of
 from iso_builder.formats import refuse_newer
 
 #: Where a host keeps its receipts.

@@ -20,7 +20,7 @@ from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted
 from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.receipts import DueRoles, Receipts, is_fully_due, step_files
-from b2ct.node.ssh_errors import explain
+from b2ct.shared.node.ssh_errors import explain
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 

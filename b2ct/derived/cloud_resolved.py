@@ -9,7 +9,7 @@ from b2ct.model.networks.network import Network
 from b2ct.model.opennebula.cloud import CloudNetwork, CloudRange
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 #: The number of bytes that VXLAN encapsulation adds to a packet.
 VXLAN_OVERHEAD_BYTES: Final = 50

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
-from b2ct.node.storage_drivers import LVM_DRIVERS
+from b2ct.shared.node.storage_drivers import LVM_DRIVERS
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES, CONFIGURATION
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.storage_drivers import BLOCK_ONLY_DRIVERS, SHARED_FS_DRIVERS
+from b2ct.shared.node.storage_drivers import BLOCK_ONLY_DRIVERS, SHARED_FS_DRIVERS
 
 #: The datastores that oned creates at its first start (see its DatastorePool).
 BUILT_IN_DATASTORES: Final = {

@@ -16,7 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.model import BondMode, Link, ResolvedNode, Role, Site
 from b2ct.model.networks.network import InfinibandMode, Route
 from b2ct.model.resolved import vlan_name
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.shared.node.network_drivers import BRIDGING
 
 #: A fixed namespace, because connection UUIDs must not change from one rendering to the next.
 _UUID_NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")

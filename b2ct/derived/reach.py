@@ -18,7 +18,7 @@ from b2ct.derived.wiring import Wiring, wirings
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 #: The ranges that are not on the internet: this host, private (RFC 1918), shared (RFC 6598),
 #: link-local, benchmarking (RFC 2544), multicast and reserved.

@@ -11,7 +11,7 @@ from b2ct.derived.datastore_folders import datastore_location, is_inside, nfs_mo
 from b2ct.model import Role, Site
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
+from b2ct.shared.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
 
 #: This driver's volumes are thick, so VMs can live-migrate, and it needs no shared file system.
 SAFE_LVM_DRIVER: Final = "fs_lvm_ssh"

@@ -9,8 +9,8 @@ from b2ct.derived.datastores import datastores
 from b2ct.derived.once import cache_per_site
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.oned_settings import extended
-from b2ct.node.vms import MAX_PENDING
+from b2ct.shared.node.oned_settings import extended
+from b2ct.shared.node.vms import MAX_PENDING
 
 #: oned's limits for one scheduler round. When either is reached, the round pauses for up to 15 s.
 PER_HOST_SETTING: Final = "MAX_ACTIONS_PER_HOST"

@@ -12,7 +12,7 @@ from b2ct.derived.once import cache_per_site
 from b2ct.derived.san_datastores import has_nfs
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.storage_drivers import SHARED_FS_DRIVERS
+from b2ct.shared.node.storage_drivers import SHARED_FS_DRIVERS
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import VLAN, VXLAN
 from b2ct.model.resolved import MAX_INTERFACE_NAME
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.shared.node.network_drivers import BRIDGING
 
 #: Attributes that list the VLANs which guests tag themselves.
 TRUNK_ATTRIBUTES: Final = ("VLAN_TAGGED_ID", "CVLANS")

@@ -26,7 +26,7 @@ from b2ct.model.ports import ONE_VXLAN_PORT
 from b2ct.model.resolved import Link
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.network_drivers import BRIDGING, NAT_BRIDGE
+from b2ct.shared.node.network_drivers import BRIDGING, NAT_BRIDGE
 
 KEEP_BRIDGE: Final = "keep_empty_bridge"
 #: The default of ``vlan_mtu`` and ``vxlan_mtu`` in OpenNebulaNetwork.conf, and of a guest's MTU.

@@ -11,7 +11,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from b2ct.model import Role
 from b2ct.model.types import HostName, Mac
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 
 #: Placeholder for a formula whose result is not stored in the workbook.
 NOT_CALCULATED: Final = "#NOT CALCULATED"

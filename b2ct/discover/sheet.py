@@ -16,7 +16,7 @@ from b2ct.discover.cells import clean_cell, has_mac, is_mac
 from b2ct.discover.size import MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT, require_small_table
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load.site import read_bytes
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 
 _LIST_SUFFIXES: Final = (
     ".csv",

@@ -21,9 +21,9 @@ from b2ct.downloads.store import disk_errors, locked
 from b2ct.errors import B2ctError
 from b2ct.image.store import TARBALL_FILE, Image, Manifest, add_to_store, images_folder
 from b2ct.model import Family, Release, ResolvedNode, Site
-from b2ct.node.ssh_errors import diagnose
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.render import choose_nodes
+from b2ct.shared.node.ssh_errors import diagnose
 from b2ct.system.process import tied
 from b2ct.text import debug
 from iso_builder.progress import Progress

@@ -15,7 +15,7 @@ from b2ct.documents.leaves import leaves
 from b2ct.inventory.shared import SharedValue
 from b2ct.model.networks.vpn import WIREGUARD_KEY_PATTERN
 from b2ct.model.service import Secret
-from b2ct.node import passwords
+from b2ct.shared.node import passwords
 from b2ct.text.suggest import quoted
 
 ROOT_PASSWORD: Final = "vault_root_password"  # noqa: S105 - its name in the vault

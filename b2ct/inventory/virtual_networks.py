@@ -11,7 +11,7 @@ from b2ct.derived.vlans import reserved_ids, sriov_vlan
 from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, parse_options, resolve_wiring
 from b2ct.model import Network, Site
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, CloudRange, SecurityRule
-from b2ct.node.network_drivers import LEASES_ONLY
+from b2ct.shared.node.network_drivers import LEASES_ONLY
 
 
 def security_group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:

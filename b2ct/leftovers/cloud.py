@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Final
 from b2ct.derived.pair import vip_query_command
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
-from b2ct.node import packing
-from b2ct.node.programs.oned_remove import DELETION_TIMEOUT_S
-from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import compare, parse_pools, pools_script
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import packing
+from b2ct.shared.node.programs.oned_remove import DELETION_TIMEOUT_S
+from b2ct.shared.node.user_text import printable
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.lost import Orphan
+    from b2ct.shared.opennebula.lost import Orphan
 
 _STANDBY: Final = "standby"
 _REMOVE_SCRIPT: Final = packing.script("oned_remove")
@@ -109,7 +109,7 @@ def _query_frontend(
     With ``at_once``, for an immediate removal, an object counts as in use even if only other
     leftovers use it.
     """
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
+    from b2ct.shared.opennebula import lost
 
     auth_file = Frontend.of(target.name, target.variables).auth_file
     script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # OpenNebula is not installed yet

@@ -16,9 +16,9 @@ from b2ct.data import collection_folder
 from b2ct.derived.sources import PINNED_REPOS
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
-from b2ct.node.packing import script_of
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from b2ct.shared.node.packing import script_of
 
 #: The role variables that say what belongs on a node.
 SENT_VARIABLES: Final = (

@@ -25,7 +25,6 @@ from b2ct.model import Role, Site
 from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.services.backup import BACKUP_NOTE, backup_problem
-from b2ct.node import rounds
 from b2ct.opennebula.release import RELEASE_COMMAND, read_release, untested_release_note
 from b2ct.opennebula.vms.guests import unmanaged_guests
 from b2ct.opennebula.vms.state import Host, VmState, count_vms, read_hosts
@@ -34,6 +33,7 @@ from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote import clocks
 from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
 from b2ct.remote.liveness import unreachable_error
+from b2ct.shared.node import rounds
 from b2ct.text.console import human_count, human_size, table
 from b2ct.verify.disk_usage import read_usage
 

@@ -9,7 +9,7 @@ from functools import partial
 from b2ct.maintain.site import RunningSite
 from b2ct.model import ports
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 
 

@@ -26,7 +26,7 @@ from b2ct.model.nodes.storage import (
 from b2ct.model.opennebula.cloud import VLAN
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.shared.node.network_drivers import BRIDGING
 
 #: The longest interface name that the kernel accepts: IFNAMSIZ without the final NUL.
 MAX_INTERFACE_NAME = 15

@@ -8,10 +8,10 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node.bans import Bans, is_admin, is_enabled
-from b2ct.node.pools import NewerFormatError
-from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
+from b2ct.shared.node.bans import Bans, is_admin, is_enabled
+from b2ct.shared.node.pools import NewerFormatError
+from b2ct.shared.node.user_text import number_of, printable, text_of
 from b2ct.text.console import table
 
 _COLUMNS: Final = ("name", "driver", "group", "state", "ban")

@@ -7,10 +7,10 @@ import shlex
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from b2ct.node import packing
-from b2ct.node.user_text import number_of, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import packing
+from b2ct.shared.node.user_text import number_of, text_of
 
 #: ``TYPE`` of an image that becomes a disk: OS, CDROM and DATABLOCK.
 _DISK_TYPES: Final = ("0", "1", "2")

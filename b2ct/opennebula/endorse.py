@@ -20,14 +20,14 @@ from b2ct.image.desktop.scratch import scratch_files, write_sparse
 from b2ct.image.sharing.minisign import public_key
 from b2ct.image.sharing.publish import md5_of, publish
 from b2ct.image.sharing.qcow2 import prepared_disk
-from b2ct.node import appliances
-from b2ct.node.bans import Bans
-from b2ct.node.user_text import number_of, printable, text_of, write_template
-from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop.importing import ImportRequest, upload_disk
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.transfer import Transfer
 from b2ct.opennebula.oned import Oned
+from b2ct.shared.node import appliances
+from b2ct.shared.node.bans import Bans
+from b2ct.shared.node.user_text import number_of, printable, text_of, write_template
+from b2ct.shared.node.vms import MINE
 
 #: `b2ct verify` recognises a revoked image by this attribute.
 _SHA256_ATTRIBUTE: Final = "B2CT_SHA256"

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_count, table
 
 COMMAND: Final = "runuser --user oneadmin -- /usr/local/sbin/b2ct-idle"

@@ -14,9 +14,9 @@ from b2ct.image.local import local_files
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
 from b2ct.model.opennebula.cloud import is_published
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import open_cloud
 from b2ct.remote.fleet import Login
+from b2ct.shared.node.packing import script
 from iso_builder.progress import Progress
 
 #: Prints the names of the site's images.

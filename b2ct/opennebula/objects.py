@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node.packing import script
-from b2ct.node.user_text import read_xml
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.user_text import read_xml
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import SiteComparison
+    from b2ct.shared.opennebula.record import SiteComparison
 
 
 def pools_script() -> str:
@@ -33,9 +33,9 @@ def compare(pools: Element, variables: Mapping[str, Any]) -> SiteComparison:
 
     :raises B2ctError: a list is missing, or b2ct's record of the objects it created is damaged.
     """
-    from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
+    from b2ct.shared.node.client import OneError
+    from b2ct.shared.opennebula.pools import Pools
+    from b2ct.shared.opennebula.record import (
         OBJECT_LISTS,
         SiteComparison,
     )

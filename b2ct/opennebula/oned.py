@@ -10,15 +10,15 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node import client
-from b2ct.node.packing import script
-from b2ct.node.pools import read_pool
-from b2ct.node.user_text import UnreadableError, read_xml
-from b2ct.node.vms import ALL, NOT_DONE
 from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
+from b2ct.shared.node import client
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.pools import read_pool
+from b2ct.shared.node.user_text import UnreadableError, read_xml
+from b2ct.shared.node.vms import ALL, NOT_DONE
 from b2ct.text import debug
 from b2ct.text.console import say
 

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
-from b2ct.node import packing
-from b2ct.node.storage_drivers import NEED_SHARED_FS_DRIVERS
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import packing
+from b2ct.shared.node.storage_drivers import NEED_SHARED_FS_DRIVERS
 
 #: Prints oned's enabled datastores, each with the hosts of its clusters that run real VMs and are
 #: not offline.

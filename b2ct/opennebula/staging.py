@@ -13,12 +13,12 @@ from b2ct.derived.datastore_folders import datastore_location
 from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
-from b2ct.node.ownership import Ownership
-from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import ANSWER_S, RemoteHosts
+from b2ct.shared.node.ownership import Ownership
+from b2ct.shared.node.user_text import number_of, printable, text_of
 from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 

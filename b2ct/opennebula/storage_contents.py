@@ -11,11 +11,11 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
-from b2ct.node.user_text import number_of, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.shared_datastores import volume_groups
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
+from b2ct.shared.node.user_text import number_of, text_of
 
 #: Both scripts print the size in MiB, then the names of the contents. The drivers create a
 #: datastore's folder only on first use. A mount point without its file system is not writable.

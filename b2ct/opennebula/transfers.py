@@ -10,11 +10,11 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.model import Role
-from b2ct.node import packing
-from b2ct.node.programs.transfers import BusyError, wait
 from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import packing
+from b2ct.shared.node.programs.transfers import BusyError, wait
 from b2ct.text.console import say
 
 _TIMEOUT_VARIABLE: Final = "opennebula_frontend_transfer_timeout"

@@ -9,9 +9,9 @@ from xml.etree.ElementTree import Element
 from b2ct.derived.datastores import datastores
 from b2ct.derived.storage import placement_of
 from b2ct.model import Site
-from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk
-from b2ct.node.user_text import number_of, numbers_in, text_of
-from b2ct.node.vms import RELAUNCH, Vm
+from b2ct.shared.node.storage_drivers import disks_left_behind, live_migration_risk
+from b2ct.shared.node.user_text import number_of, numbers_in, text_of
+from b2ct.shared.node.vms import RELAUNCH, Vm
 
 
 def vms_at_risk(site: Site, pool: Iterable[Element], vms: Iterable[Vm]) -> dict[str, list[int]]:

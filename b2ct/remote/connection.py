@@ -24,9 +24,9 @@ from typing import Any, Final
 
 from testinfra.backend.base import BaseBackend, CommandResult
 
-from b2ct.node import packing
-from b2ct.node.ssh_errors import HINT, explain
 from b2ct.remote.sudo import sudo, sudo_reader, sudo_refusal
+from b2ct.shared.node import packing
+from b2ct.shared.node.ssh_errors import HINT, explain
 from b2ct.system.workstation import socket_parent_dir
 from b2ct.text import debug
 

@@ -15,8 +15,8 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.model import Role
-from b2ct.node.ssh_errors import AT_JUMP_HOST, HINT
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
+from b2ct.shared.node.ssh_errors import AT_JUMP_HOST, HINT
 
 FENCE_PROGRAM: Final = "/usr/local/sbin/b2ct-fence"
 #: b2ct-fence gives each agent a minute and a half.

@@ -17,9 +17,9 @@ from typing import Any, Final
 
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
-from b2ct.node.user_text import printable
 from b2ct.remote import old_marks
 from b2ct.remote.hosts import RemoteHosts, in_sections, parse_sections
+from b2ct.shared.node.user_text import printable
 
 FILE: Final = "/var/lib/b2ct/unfinished.json"
 _FORMAT: Final = 1

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import unreachable_error
+from b2ct.shared.node.user_text import printable
 
 #: Matches ssh's errors from before the login stage.
 _NO_CONNECTION: Final = re.compile(r"connect to host|Could not resolve|open failed: ")

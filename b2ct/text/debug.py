@@ -16,14 +16,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final, TextIO
 
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 from b2ct.text.redact import HIDDEN, Redactor
 
 #: A long command, such as one that embeds a program, is cut to this many characters at each end.
 _END_LENGTH: Final = 150
 _URL_CREDENTIALS: Final = re.compile(r"(?<=://)[^/\s]+(?=@)")
 _URL_QUERY: Final = re.compile(r"(://[^\s?]+\?)\S+")
-#: A call as :mod:`b2ct.node.client` reports it. Ansible may have masked part of it as a secret.
+#: A call as oned's client reports it. Ansible may have masked part of it as a secret.
 _ONED_CALL: Final = re.compile(r"b2ct-call (\S+) (?:(\d+\.\d+)|\S+) (\S+).*\n?")
 
 

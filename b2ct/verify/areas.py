@@ -36,7 +36,7 @@ from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.data import BUILTIN_CHECKS as BUILTIN_CHECKS  # noqa: PLC0414 - exported
 from b2ct.data import SITE_CHECKS as SITE_CHECKS  # noqa: PLC0414 - exported
 from b2ct.errors import B2ctError
-from b2ct.node.causes import Cause
+from b2ct.shared.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 
 _CAUSE_CONSTANTS = ("OUTSIDE", "LIMIT", "NOT_NEEDED", "ROOT_CAUSES")

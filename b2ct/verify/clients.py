@@ -11,7 +11,7 @@ from typing import Final
 
 from testinfra.host import Host
 
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 
 #: Acts as OpenNebula's command line tools on a workstation.
 XMLRPC: Final = script("client_rpc")

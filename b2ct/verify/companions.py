@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node import rounds
-from b2ct.node.causes import Problem
 from b2ct.opennebula.frontend import is_active
+from b2ct.shared.node import rounds
+from b2ct.shared.node.causes import Problem
 from b2ct.verify.failure import assert_none
 
 

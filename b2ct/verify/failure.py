@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 import pytest
 
-from b2ct.node.causes import Cause, Problem, worst
+from b2ct.shared.node.causes import Cause, Problem, worst
 
 
 class CheckError(AssertionError):

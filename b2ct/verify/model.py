@@ -8,8 +8,8 @@ from datetime import datetime
 from enum import StrEnum
 
 from b2ct.leftovers.model import Leftover, Unknown
-from b2ct.node.causes import Cause
 from b2ct.opennebula.trial.report import Step
+from b2ct.shared.node.causes import Cause
 
 #: The area name of the check that a host is reachable at all.
 CONNECTION = "connection"

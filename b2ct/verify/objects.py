@@ -11,8 +11,8 @@ from b2ct.errors import B2ctError
 from b2ct.opennebula.objects import compare
 
 if TYPE_CHECKING:
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import SiteComparison
+    from b2ct.shared.opennebula.pools import Pools
+    from b2ct.shared.opennebula.record import SiteComparison
 
 #: The XML tag of the objects in each ``opennebula_objects_*`` list.
 XML_TAGS = {
@@ -46,7 +46,7 @@ class CloudObjects:
     @cached_property
     def objects(self) -> Pools:
         """Oned's objects, by kind and ID."""
-        from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+        from b2ct.shared.opennebula.pools import Pools
 
         return Pools(self.pools)
 

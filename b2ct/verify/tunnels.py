@@ -8,8 +8,8 @@ from typing import Final
 from testinfra.host import Host
 
 from b2ct.model.ports import TUNNEL_ECHO_PORT
-from b2ct.node.causes import Cause, Problem
-from b2ct.node.packing import script
+from b2ct.shared.node.causes import Cause, Problem
+from b2ct.shared.node.packing import script
 from b2ct.verify.failure import assert_none
 
 #: Prints a fault, or nothing. The remote end reports whether our ssh port is closed to it, then

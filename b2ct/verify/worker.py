@@ -22,11 +22,11 @@ import pytest
 
 from b2ct.compat.old_names import successor_checks
 from b2ct.errors import B2ctError
-from b2ct.node.causes import Cause
-from b2ct.node.client import OneError
-from b2ct.node.user_text import printable
 from b2ct.opennebula.trial.report import Step
 from b2ct.remote.connection import CommandTimeoutError, NotReachableError
+from b2ct.shared.node.causes import Cause
+from b2ct.shared.node.client import OneError
+from b2ct.shared.node.user_text import printable
 from b2ct.text.redact import Redactor
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 from b2ct.verify.failure import CheckError

@@ -6,7 +6,7 @@ import xml.etree.ElementTree as ET
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import printable
+from .node.user_text import printable
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,9 @@ from http.client import HTTPException, HTTPResponse
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
-from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
+
+from . import no_log
+from .package_access import (
     Settings,
     handlers,
     node_settings,

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+from .san import (
     CommandRunner,
     Lun,
     SanError,

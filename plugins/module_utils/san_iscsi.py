@@ -7,7 +7,7 @@ import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import CommandRunner, SanError
+from .san import CommandRunner, SanError
 
 _PORTAL = re.compile(r"\[?(.*?)\]?(?::(\d+))?")
 #: ADDRESS:PORT,GROUP TARGET, as iscsiadm prints sessions and discovered targets.

@@ -7,13 +7,13 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+from .san import (
     CommandRunner,
     Lun,
     SanError,
     udev_links,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step
+from .steps import Step
 
 _SECTOR_BYTES = 512
 _MAPPER = Path("/dev/mapper")

@@ -6,12 +6,12 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import CommandRunner, SanError
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
+from .san import CommandRunner, SanError
+from .san_contents import (
     erase_refusals,
     read_contents,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step
+from .steps import Step
 
 #: Smaller differences in size are due to rounding, and ignored.
 _SIZE_TOLERANCE_BYTES = 64 << 20

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+from .san import (
     CommandRunner,
     Lun,
     SanError,
@@ -14,7 +14,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
     find_device,
     first_bytes,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
+from .san_contents import (
     SBD_MAGIC,
     DiskContents,
     content_fingerprint,
@@ -22,7 +22,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
     erase_refusals,
     read_contents,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.steps import Step
+from .steps import Step
 
 #: Sectors that ``sbd create`` writes: the header and the slots of 255 members.
 SBD_SECTORS = 511

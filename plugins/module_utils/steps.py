@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import CommandRunner
+
+from .san import CommandRunner
 
 
 @dataclass(frozen=True)

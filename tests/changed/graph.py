@@ -23,7 +23,7 @@ PROGRAMS = f"{_NODE_PACKAGE}/programs/"
 _ALIASES = {
     "tools/typed-plugins/": "",
     "ansible_collections/b2ct/cloud/": "",
-    "b2ct/node/": f"{_NODE_PACKAGE}/",
+    "b2ct/shared/": "plugins/module_utils/",
     "b2ct_node/": f"{_NODE_PACKAGE}/",
 }
 #: Data files and lists of names. They mention other files, but never run them.

@@ -9,8 +9,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datas
 
 from b2ct.check.opennebula import frontend, readers
 from b2ct.model.changes import CHANGE_POLICIES, ChangeClass, on_change
-from b2ct.node.programs.deployed.rules import PROCEDURES
 from b2ct.schema import model_schema
+from b2ct.shared.node.programs.deployed.rules import PROCEDURES
 
 ROOT = Path(__file__).parents[2]
 PATTERNS = [pattern for patterns in CHANGE_POLICIES.values() for pattern in patterns]

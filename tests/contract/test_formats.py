@@ -16,8 +16,8 @@ from b2ct.downloads.store import Record as MediaRecord
 from b2ct.image.revocations import PublisherState
 from b2ct.image.store import Manifest as ImageManifest
 from b2ct.lab.running import LabDescription
-from b2ct.node.programs.overflow import ledger
 from b2ct.remote.record import Entry
+from b2ct.shared.node.programs.overflow import ledger
 from tests.releases.examples import pin_text
 from tests.releases.interface import HERE
 from tests.releases.json_output import all_commands, json_outputs

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node import packing
+from b2ct.shared.node import packing
 
 pytestmark = pytest.mark.integration
 

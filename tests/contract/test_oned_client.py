@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.with_oned_client import with_oned_client
 
-from b2ct.node import packing
+from b2ct.shared.node import packing
 
 pytestmark = pytest.mark.integration
 

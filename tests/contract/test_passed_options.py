@@ -101,7 +101,7 @@ def string_literals(node: ast.AST) -> Iterator[str]:
 @cache
 def product_sources() -> list[str]:
     files = [*ROOT.glob("b2ct/**/*.py"), *ROOT.glob("iso_builder/**/*.py")]
-    files.append(ROOT / "b2ct/node/programs/trial_hypervisor.py")
+    files.append(ROOT / "b2ct/shared/node/programs/trial_hypervisor.py")
     return [file.read_text() for file in files if "verify/checks" not in str(file)]
 
 

@@ -4,8 +4,8 @@ import re
 import shlex
 from pathlib import Path
 
-from b2ct.node import packing
 from b2ct.remote.connection import Connection, NodeBackend
+from b2ct.shared.node import packing
 
 PACKAGE = Path(__file__).resolve().parents[2] / "b2ct"
 #: Linux's limit for one argument of a program.

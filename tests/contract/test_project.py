@@ -106,13 +106,13 @@ def test_every_documented_make_target_exists() -> None:
 
 
 def test_sdist_has_node_package_at_both_of_its_paths() -> None:
-    """b2ct/node is a symlink, and Hatchling visits each folder only once."""
+    """b2ct/shared is a symlink, and Hatchling visits each folder only once."""
     sdist = pytest.importorskip("hatchling.builders.sdist")
     files = {
         included.distribution_path
         for included in sdist.SdistBuilder(str(ROOT)).recurse_included_files()
     }
-    assert {"b2ct/node/packing.py", "plugins/module_utils/node/packing.py"} <= files
+    assert {"b2ct/shared/node/packing.py", "plugins/module_utils/node/packing.py"} <= files
 
 
 @pytest.mark.slow

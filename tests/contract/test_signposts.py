@@ -11,7 +11,7 @@ import pytest
 
 from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.model import Site
-from b2ct.node import rounds
+from b2ct.shared.node import rounds
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -21,13 +21,13 @@ from b2ct.downloads.store import Store
 from b2ct.image.revocations import revocations
 from b2ct.image.store import stored_images
 from b2ct.lab import running
-from b2ct.node.packing import script
-from b2ct.node.programs import usage
-from b2ct.node.programs.ban_list import parse
-from b2ct.node.programs.idle.notes import Note, NoteStore
-from b2ct.node.programs.overflow import ledger
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Vm
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs import usage
+from b2ct.shared.node.programs.ban_list import parse
+from b2ct.shared.node.programs.idle.notes import Note, NoteStore
+from b2ct.shared.node.programs.overflow import ledger
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import Vm
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans
 

@@ -18,8 +18,8 @@ import yaml
 from b2ct.image.workers.debian import worker_image
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.programs.trial_hypervisor import run_script
 from b2ct.opennebula.workers import software
+from b2ct.shared.node.programs.trial_hypervisor import run_script
 from tests.boot.qemu import Drive, QemuVm, VmSpec
 from tests.containers.vendor import run
 from tests.cvmfs import real

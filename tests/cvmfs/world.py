@@ -30,7 +30,7 @@ from b2ct.image.workers import cvmfs
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from b2ct.system.process import tied
 from tests.containers.vendor import File, run
 from tests.cvmfs import real

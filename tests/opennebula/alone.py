@@ -23,8 +23,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template imp
 
 from b2ct.derived import starts
 from b2ct.model import Site
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
-from b2ct.node.vms import ALL, NOT_DONE, RUNNING, Vm
+from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, OneError
+from b2ct.shared.node.vms import ALL, NOT_DONE, RUNNING, Vm
 from tests.support.doubles.ssh_vms import find_or_unpack_sshd, passwd_with_sshd_user, sshd_command
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.waiting import until

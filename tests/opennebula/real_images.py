@@ -25,11 +25,11 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node import appliances
-from b2ct.node.client import OneError
-from b2ct.node.programs.recorded_format import PROGRAM
-from b2ct.node.programs.storage_step.download_rules import SETTINGS_FILE
-from b2ct.node.upload_folder import TMPDIR_LINK, UPLOAD_FOLDER
+from b2ct.shared.node import appliances
+from b2ct.shared.node.client import OneError
+from b2ct.shared.node.programs.recorded_format import PROGRAM
+from b2ct.shared.node.programs.storage_step.download_rules import SETTINGS_FILE
+from b2ct.shared.node.upload_folder import TMPDIR_LINK, UPLOAD_FOLDER
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate, sh
 from tests.opennebula.user_cloud import FILES_DS, ON_DISK_DS, SYSTEM_DS, UserCloud

@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from b2ct.node.vms import RUNNING, Vm
+from b2ct.shared.node.vms import RUNNING, Vm
 from tests.opennebula.alone import RealCloud, isolate, sh
 from tests.support.node.node_programs import install_program
 from tests.support.waiting import until

@@ -18,10 +18,10 @@ import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.node.client import Client
-from b2ct.node.programs.usage import UsageCollector, monthly_totals, open_store
-from b2ct.node.vms import ALL
 from b2ct.remote.hosts import CommandResult
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.programs.usage import UsageCollector, monthly_totals, open_store
+from b2ct.shared.node.vms import ALL
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.pages import section
 from tests.support.project.page_sites import site_yaml_blocks

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.model.opennebula.lines import line_of
-from b2ct.node.programs.guard.table import Table
+from b2ct.shared.node.programs.guard.table import Table
 from tests.opennebula.upstream_names import (
     packaged_restrictions,
     read_attributes,

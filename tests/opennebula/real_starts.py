@@ -12,7 +12,7 @@ import pytest
 
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.load import load_site
-from b2ct.node.vms import ACTIVE, FAILURES, HOLD, PENDING, RUNNING
+from b2ct.shared.node.vms import ACTIVE, FAILURES, HOLD, PENDING, RUNNING
 from tests.opennebula.alone import RealCloud, isolate, sh, vm_start_settings
 from tests.support.waiting import until
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
-from b2ct.node.programs.guard.relay import Relay
-from b2ct.node.vms import DONE, FAILURES, RUNNING, UNDEPLOYED, read_vm
+from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, RefusedError
+from b2ct.shared.node.programs.guard.relay import Relay
+from b2ct.shared.node.vms import DONE, FAILURES, RUNNING, UNDEPLOYED, read_vm
 from tests.opennebula.alone import RealCloud, isolate, sh
 from tests.opennebula.real_images import install_storage_guard
 from tests.support.node.allow_list import TABLE

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, RefusedError
-from b2ct.node.programs.guard.relay import REFUSAL_MARKER
-from b2ct.node.programs.guard.tampering import TamperingScan
-from b2ct.node.programs.uploads import TMPDIR_LINK
-from b2ct.node.serveradmin import RELAYED_ENDPOINT
+from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, RefusedError
+from b2ct.shared.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.shared.node.programs.guard.tampering import TamperingScan
+from b2ct.shared.node.programs.uploads import TMPDIR_LINK
+from b2ct.shared.node.serveradmin import RELAYED_ENDPOINT
 from tests.containers.places import ROOT
 from tests.opennebula.alone import isolate
 from tests.opennebula.user_cloud import (

@@ -7,8 +7,8 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from b2ct.node.client import Client, RefusedError
-from b2ct.node.vms import ACTIVE, ALL, FAILURES, MINE, NOT_DONE, POWEROFF, RUNNING
+from b2ct.shared.node.client import Client, RefusedError
+from b2ct.shared.node.vms import ACTIVE, ALL, FAILURES, MINE, NOT_DONE, POWEROFF, RUNNING
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FOLDER, FRONTEND_IP
 from tests.support.waiting import until

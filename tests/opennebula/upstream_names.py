@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from b2ct.node.programs.guard.table import Table
+from b2ct.shared.node.programs.guard.table import Table
 
 _NAME = "[A-Z][A-Z0-9_]+"
 _DRIVERS = ("vmm_mad", "tm_mad", "vnm_mad", "datastore_mad", "market_mad", "schedm_mad", "im_mad")

@@ -19,11 +19,11 @@ from xml.etree.ElementTree import Element
 
 import requests
 
-from b2ct.node import serveradmin
-from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
-from b2ct.node.programs.guard.relay import SECRET_FILE, Relay
-from b2ct.node.programs.guard.token_exchange import TokenExchange
-from b2ct.node.programs.guard.tokens import Tokens
+from b2ct.shared.node import serveradmin
+from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, OneError
+from b2ct.shared.node.programs.guard.relay import SECRET_FILE, Relay
+from b2ct.shared.node.programs.guard.token_exchange import TokenExchange
+from b2ct.shared.node.programs.guard.tokens import Tokens
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud
 from tests.support.node.allow_list import TABLE

@@ -14,7 +14,7 @@ import time
 import urllib.request
 from typing import Any
 
-from b2ct.node.client import RefusedError
+from b2ct.shared.node.client import RefusedError
 from tests.opennebula.user_cloud import (
     BACKUPS_DS,
     FILES_DS,

@@ -18,6 +18,7 @@ from typing import Any
 from unittest import mock
 
 import click
+from b2ct.node.programs.idle.policy import IdlePolicy
 from b2ct.support.archive import Bundle
 from b2ct.vendor.manage import ListRow
 from b2ct.vendor.store import Record
@@ -46,7 +47,6 @@ from b2ct.maintain.backups.saved import StoredBackup, complete_backups
 from b2ct.maintain.status import Status
 from b2ct.maintain.work import Work
 from b2ct.media.manifest import Manifest as MediaManifest
-from b2ct.node.programs.idle.policy import IdlePolicy
 from b2ct.opennebula.accounts import AccountList
 from b2ct.opennebula.desktop.report import Exported, Imported
 from b2ct.opennebula.endorse import Endorsed

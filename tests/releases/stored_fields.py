@@ -21,6 +21,13 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import IscsiLogin
 from b2ct.collection.roles import Declaration
+from b2ct.node import rounds
+from b2ct.node.capacity import VmResources
+from b2ct.node.programs import trial_frontend, usage
+from b2ct.node.programs.deployed.rules import Edit
+from b2ct.node.programs.ec2.gateway import ACTIONS
+from b2ct.node.programs.jail import record as quarantine
+from b2ct.node.programs.overflow import ledger
 from b2ct.support.gather import Gathered
 from b2ct.vendor.catalogue import FileEntry, NetbootEntry
 from b2ct.vendor.download import _ResumeInfo
@@ -39,13 +46,6 @@ from b2ct.lab.settings import Settings as LabSettings
 from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup, marker_tags
 from b2ct.maintain.updates.upgrade_steps import Fact, UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
-from b2ct.node import rounds
-from b2ct.node.capacity import VmResources
-from b2ct.node.programs import trial_frontend, usage
-from b2ct.node.programs.deployed.rules import Edit
-from b2ct.node.programs.ec2.gateway import ACTIONS
-from b2ct.node.programs.jail import record as quarantine
-from b2ct.node.programs.overflow import ledger
 from b2ct.remote.record import Entry
 from b2ct.system.process import Process
 from tests.releases.examples import ANY_TEXT, example, pin_text

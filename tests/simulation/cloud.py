@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from xml.etree.ElementTree import fromstring
 
-from b2ct.node.programs.reconcile import compare
-from b2ct.node.programs.reconcile.database import Database
+from b2ct.shared.node.programs.reconcile import compare
+from b2ct.shared.node.programs.reconcile.database import Database
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned import database, images, lifecycle, networks, things
 from tests.support.doubles.oned.stage import OnedStage

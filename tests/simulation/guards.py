@@ -7,9 +7,9 @@ import re
 from b2ct.deploy import unfinished
 from b2ct.maintain import spare, status
 from b2ct.maintain.backups import backup_cloud, restore, retention
-from b2ct.node.programs.reconcile.compare import Reconciler
 from b2ct.opennebula.vms.placement import Consents
 from b2ct.remote import liveness
+from b2ct.shared.node.programs.reconcile.compare import Reconciler
 from b2ct.verify import gate
 from tests.simulation.wiring import patch_everywhere
 

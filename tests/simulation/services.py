@@ -6,10 +6,10 @@ import contextlib
 import io
 from types import SimpleNamespace
 
-from b2ct.node import causes, rounds
-from b2ct.node.causes import Cause, Problem
-from b2ct.node.client import Client, RefusedError
-from b2ct.node.programs import dispatcher
+from b2ct.shared.node import causes, rounds
+from b2ct.shared.node.causes import Cause, Problem
+from b2ct.shared.node.client import Client, RefusedError
+from b2ct.shared.node.programs import dispatcher
 from b2ct.verify import Check, Outcome, companions
 from b2ct.verify.worker import cause_of
 from tests.simulation.sites import WORKER_USER

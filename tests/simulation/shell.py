@@ -15,7 +15,7 @@ from hashlib import sha256
 from posixpath import join, normpath
 from xml.etree.ElementTree import fromstring
 
-from b2ct.node.programs.transfers import busy_objects
+from b2ct.shared.node.programs.transfers import busy_objects
 from tests.simulation import programs
 from tests.simulation.programs import CommandFailedError, require
 from tests.simulation.repository import unpack_tar

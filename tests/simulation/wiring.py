@@ -30,10 +30,10 @@ from b2ct.maintain import site, work
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.backups import archive, restic, restore_files
 from b2ct.maintain.evacuation import remove
-from b2ct.node import packing
 from b2ct.opennebula import oned as relay
 from b2ct.remote import connection
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import packing
 from b2ct.text.console import say
 from b2ct.verify import clients
 from tests.simulation import shell

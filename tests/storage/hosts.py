@@ -9,7 +9,7 @@ import zlib
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from b2ct.node import packing
+from b2ct.shared.node import packing
 from tests.containers.places import ROOT
 from tests.lab.cloud.variants import GATEWAY
 from tests.storage import lvm_double

@@ -8,7 +8,7 @@ from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
 from b2ct.derived.wiring import wirings
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import VXLAN
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 
 def check_trunks(report: Report) -> None:

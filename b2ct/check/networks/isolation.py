@@ -10,7 +10,7 @@ from b2ct.inventory.vm_reach import has_dynamic_address, is_for_vms
 from b2ct.model import Role
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import VXLAN
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 
 def check_dynamic_servers(report: Report) -> None:

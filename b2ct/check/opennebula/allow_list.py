@@ -7,9 +7,9 @@ from typing import Any
 
 from b2ct.check.report import Report
 from b2ct.data import role_program
-from b2ct.node.programs.guard.attributes import violations
-from b2ct.node.programs.guard.table import Table, TableError, for_site
-from b2ct.node.programs.guard.templates import Template
+from b2ct.shared.node.programs.guard.attributes import violations
+from b2ct.shared.node.programs.guard.table import Table, TableError, for_site
+from b2ct.shared.node.programs.guard.templates import Template
 
 
 def check_entries(report: Report) -> None:

@@ -261,7 +261,7 @@ def check_api_filter(report: Report) -> None:
     The API filter is b2ct's proxy in front of oned. A client that instantiates or edits an object
     sends its attributes back, and would be refused if one of them is forbidden.
     """
-    from b2ct.node.programs.guard.values import RejectionError, check_attribute
+    from b2ct.shared.node.programs.guard.values import RejectionError, check_attribute
 
     for path, attributes in _user_facing_attributes(report.site):
         for subpath, text in _nested_strings((), attributes):

@@ -21,7 +21,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES
 from b2ct.model.opennebula.cloud import DatastoreType
-from b2ct.node.storage_drivers import stays_compressed
+from b2ct.shared.node.storage_drivers import stays_compressed
 from b2ct.text.suggest import did_you_mean
 
 _OPENNEBULA_SECTION: Final = "opennebula"

@@ -16,7 +16,7 @@ from b2ct.model import Role, Site
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import DATASTORES
-from b2ct.node.storage_drivers import (
+from b2ct.shared.node.storage_drivers import (
     DISK_CLEARS_FOLDER,
     LVM_DRIVERS,
     NEED_SHARED_FS_DRIVERS,

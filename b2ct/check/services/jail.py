@@ -12,8 +12,8 @@ from b2ct.derived.wiring import Wiring, wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import VLAN, VXLAN
-from b2ct.node.network_drivers import BRIDGING
-from b2ct.node.programs.jail.script import has_commands
+from b2ct.shared.node.network_drivers import BRIDGING
+from b2ct.shared.node.programs.jail.script import has_commands
 from b2ct.text.suggest import did_you_mean
 
 _NETWORK_PATHS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))

@@ -7,7 +7,7 @@ from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import HaService, Role
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import BUILTIN_GROUPS
-from b2ct.node.appliances import FOLDER
+from b2ct.shared.node.appliances import FOLDER
 from b2ct.text.suggest import did_you_mean
 
 

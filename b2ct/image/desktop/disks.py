@@ -20,7 +20,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.headers import damaged_error, disk_format
 from b2ct.image.desktop.limits import require_sane_capacity, too_large_error
 from b2ct.image.desktop.scratch import size_of
-from b2ct.node.disk_headers import SECTOR
+from b2ct.shared.node.disk_headers import SECTOR
 from b2ct.system.process import tied
 from iso_builder.progress import Progress
 

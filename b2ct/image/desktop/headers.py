@@ -7,7 +7,7 @@ import re
 from typing import IO, Final
 
 from b2ct.errors import B2ctError
-from b2ct.node.disk_headers import HEAD_BYTES, DamagedError, read_header
+from b2ct.shared.node.disk_headers import HEAD_BYTES, DamagedError, read_header
 
 _SINGLE_FILE_HINTS: Final = {
     "vmdk": (

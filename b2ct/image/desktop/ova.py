@@ -30,7 +30,7 @@ from b2ct.image.desktop.scratch import (
     write_sparse,
 )
 from b2ct.image.desktop.tar import MAX_UNPACK_RATIO
-from b2ct.node.disk_headers import SECTOR
+from b2ct.shared.node.disk_headers import SECTOR
 from iso_builder.progress import Progress
 
 _MAX_OVF_BYTES: Final = 4 << 20

@@ -15,7 +15,7 @@ from typing import IO, Final, cast
 from b2ct.image.desktop.headers import damaged_error
 from b2ct.image.desktop.limits import too_large_error
 from b2ct.image.desktop.scratch import size_of
-from b2ct.node.disk_headers import SECTOR
+from b2ct.shared.node.disk_headers import SECTOR
 
 #: Disks with an operating system compress far less than this; zeros compress 1000:1 and more.
 MAX_UNPACK_RATIO: Final = 100

@@ -10,7 +10,7 @@ from b2ct.inventory.roles.opennebula_objects import USER_PASSWORDS
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.service import Secret
-from b2ct.node.serveradmin import FILTER_ENDPOINT
+from b2ct.shared.node.serveradmin import FILTER_ENDPOINT
 
 EC2_SECRETS_VARIABLE: Final = "vault_ec2_secrets"
 

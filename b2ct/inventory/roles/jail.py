@@ -14,7 +14,7 @@ from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import HTTP_PORT, HTTPS_PORT
 from b2ct.model.service import Secret
 from b2ct.model.services.jail import Jail
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 
 def group_members(site: Site) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from b2ct.inventory.roles.opennebula import CERTIFICATE, frontend_names
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.service import Ports
-from b2ct.node.serveradmin import FILTER_ENDPOINT
+from b2ct.shared.node.serveradmin import FILTER_ENDPOINT
 
 
 def _server_names(site: Site, node: ResolvedNode) -> list[str]:

@@ -17,7 +17,7 @@ from b2ct.model import HaEngine, Link, ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import VXLAN
 from b2ct.model.ports import VXLAN_PORT
 from b2ct.model.service import Ports
-from b2ct.node.network_drivers import NAT_BRIDGE
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 
 @cache_per_site

@@ -19,16 +19,16 @@ from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
-from b2ct.node import vms as vm_model
-from b2ct.node.bans import LISTED, BanManager, Bans
-from b2ct.node.lists import short_list
-from b2ct.node.pools import RECORD_TYPE, read_pools
-from b2ct.node.programs.survey import BANS_FILE
-from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.accounts import Account, read_account, read_accounts
 from b2ct.opennebula.objects import compare
 from b2ct.opennebula.oned import BadAnswerError, Oned, RefusedError
 from b2ct.opennebula.vms.state import PlacedVm, VmState, read_vms
+from b2ct.shared.node import vms as vm_model
+from b2ct.shared.node.bans import LISTED, BanManager, Bans
+from b2ct.shared.node.lists import short_list
+from b2ct.shared.node.pools import RECORD_TYPE, read_pools
+from b2ct.shared.node.programs.survey import BANS_FILE
+from b2ct.shared.node.user_text import number_of, printable, text_of
 from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
-from b2ct.node import packing
+from b2ct.shared.node import packing
 
 #: With the argument "new" this script sets a new password in oned and prints it; otherwise it reads
 #: the password.

@@ -27,9 +27,9 @@ from b2ct.maintain.access.rotate import (
 from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.node.ssh_errors import HINT
 from b2ct.remote.connection import CommandTimeoutError, NodeBackend, NotReachableError
 from b2ct.remote.hosts import ANSWER_S
+from b2ct.shared.node.ssh_errors import HINT
 
 _RELOAD_S: Final = 30.0
 

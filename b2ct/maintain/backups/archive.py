@@ -18,9 +18,9 @@ from typing import IO, Final, NamedTuple, NoReturn
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.restic import CHUNK_BYTES
 from b2ct.model.services.grid import GRID_JOBS
-from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.user_text import printable
 from b2ct.system.process import tied
 from b2ct.text import debug
 from b2ct.text.console import human_count, human_size

@@ -13,10 +13,10 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.backups.archive import from_script
 from b2ct.maintain.backups.backup_listing import OFF_STATES, is_still_stored
 from b2ct.maintain.site import RunningSite
-from b2ct.node import packing
-from b2ct.node.programs.disk_copies import Disk
-from b2ct.node.user_text import number_of, text_of
-from b2ct.node.vms import RUNNING, Vm
+from b2ct.shared.node import packing
+from b2ct.shared.node.programs.disk_copies import Disk
+from b2ct.shared.node.user_text import number_of, text_of
+from b2ct.shared.node.vms import RUNNING, Vm
 
 #: The host sends nothing until it has copied all disks of the VM.
 _COPY_TIMEOUT_S: Final = 12 * 3600.0

@@ -16,10 +16,10 @@ from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.user_text import printable
-from b2ct.node.vms import ANY_STATE, NOT_DONE
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import in_sections, parse_sections
+from b2ct.shared.node.user_text import printable
+from b2ct.shared.node.vms import ANY_STATE, NOT_DONE
 
 #: Key files by backup part. A cloud's ID is a hash of the first of them that exists. oned creates
 #: one_key at its first start, and never again (OpenNebulaTemplate::load_key).

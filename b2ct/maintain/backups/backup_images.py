@@ -23,7 +23,7 @@ from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.saved import MARKER_FILE, StoredBackup
 from b2ct.maintain.backups.stores import IMAGES
 from b2ct.maintain.site import RunningSite
-from b2ct.node.user_text import number_of
+from b2ct.shared.node.user_text import number_of
 
 _TAR_EXIT_MESSAGE: Final = "Exiting with failure status"
 _REASON_USED: Final = "a VM used it during the backup"

@@ -13,11 +13,11 @@ from b2ct.derived.storage import placements
 from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role, SanDriver, Site
-from b2ct.node.persistent_disks import has_booted, is_copied
-from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS, system_driver
-from b2ct.node.user_text import number_of, printable, text_of
-from b2ct.node.vms import ALL, HOLD, PENDING, POWEROFF, SUSPENDED, Vm
 from b2ct.opennebula.vms.state import STORED
+from b2ct.shared.node.persistent_disks import has_booted, is_copied
+from b2ct.shared.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS, system_driver
+from b2ct.shared.node.user_text import number_of, printable, text_of
+from b2ct.shared.node.vms import ALL, HOLD, PENDING, POWEROFF, SUSPENDED, Vm
 
 #: Image states in which the file is complete and does not change (include/Image.h).
 _STABLE_IMAGE_STATES: Final = {"1", "2", "3", "6"}

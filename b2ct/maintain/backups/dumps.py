@@ -11,11 +11,11 @@ from typing import Any, Final
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role, Site
-from b2ct.node.packing import script
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import unreachable_error
+from b2ct.shared.node.packing import script
 from b2ct.text.suggest import did_you_mean
 
 #: Long, because listing reads each dump to its end.

@@ -23,9 +23,9 @@ from b2ct.maintain.backups.stores import VOLUMES, SiteStore
 from b2ct.maintain.backups.volumes import active_pools, drivers_lock, volumes_command
 from b2ct.maintain.site import RunningSite
 from b2ct.model.paths import RESTORE_NOTES
-from b2ct.node import packing
-from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
+from b2ct.shared.node import packing
+from b2ct.shared.node.user_text import printable
 from b2ct.system.process import tied
 from b2ct.text import debug
 from b2ct.text.console import human_size

@@ -10,8 +10,8 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite
-from b2ct.node import packing
 from b2ct.remote.connection import LineProgram, NodeBackend
+from b2ct.shared.node import packing
 
 #: The lock timeout; the storage drivers wait for each other equally long.
 LOCK_S: Final = 120.0

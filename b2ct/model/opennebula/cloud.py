@@ -18,8 +18,8 @@ from b2ct.model.types import (
     Url,
     matching,
 )
-from b2ct.node.network_drivers import FILTERING
-from b2ct.node.subjects import read_subject
+from b2ct.shared.node.network_drivers import FILTERING
+from b2ct.shared.node.subjects import read_subject
 
 #: The ``cloud_image`` that `b2ct image build SITE --worker` makes.
 WORKER_IMAGE: Final = "worker"

@@ -13,10 +13,10 @@ from b2ct.image.desktop.disks import FORMATS, Disk, require_qemu_img
 from b2ct.image.desktop.ova import write_ova
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import ScratchFactory, scratch_files, write_sparse
-from b2ct.node.user_text import number_of, printable
-from b2ct.node.vms import Vm, size_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Exported
 from b2ct.opennebula.desktop.transfer import READY, Transfer
+from b2ct.shared.node.user_text import number_of, printable
+from b2ct.shared.node.vms import Vm, size_of
 from iso_builder.atomic import atomic_output
 
 #: POWEROFF and UNDEPLOYED. A suspended or stopped VM still has some of its data in memory.

@@ -14,14 +14,14 @@ from b2ct.image.desktop.disks import Disk
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
 from b2ct.image.desktop.vm import read_desktop_vm
-from b2ct.node.ownership import Ownership
-from b2ct.node.storage_drivers import BLOCK_ONLY_DRIVERS, system_requirement
-from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Imported
 from b2ct.opennebula.desktop.template import dev_prefix, template_attributes
 from b2ct.opennebula.desktop.transfer import READY, Transfer
 from b2ct.opennebula.oned import Oned, RefusedError
+from b2ct.shared.node.ownership import Ownership
+from b2ct.shared.node.storage_drivers import BLOCK_ONLY_DRIVERS, system_requirement
+from b2ct.shared.node.user_text import number_of, printable, text_of
 
 _DEFAULT_HARDWARE: Final = Hardware(cpus=2, memory=4096, local_time=False)
 #: The names that oned accepts. The length limit leaves space for the suffixes of the images.
@@ -227,7 +227,7 @@ def _create_template(
 
 def _template_text(attributes: Mapping[str, Any]) -> str:
     """Return the attributes in OpenNebula's template syntax."""
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
+    from b2ct.shared.opennebula.template import (
         compose,
         normalised,
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
-from b2ct.node.user_text import printable
+from b2ct.shared.node.user_text import printable
 from b2ct.text.suggest import did_you_mean
 
 

@@ -22,14 +22,14 @@ from xml.etree.ElementTree import Element
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.scratch import read_blocks, size_of
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.packing import script_of
-from b2ct.node.user_text import printable, write_xml
-from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop import on_frontend
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, RefusedError, open_oned
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.packing import script_of
+from b2ct.shared.node.user_text import printable, write_xml
+from b2ct.shared.node.vms import MINE
 from b2ct.text import debug
 from b2ct.text.console import say
 from iso_builder.progress import Progress

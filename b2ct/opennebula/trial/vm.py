@@ -18,16 +18,16 @@ from xml.etree import ElementTree
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
-from b2ct.node import packing
-from b2ct.node.programs.trial_frontend import address_of
-from b2ct.node.programs.trial_hypervisor import SCRIPT_TIMEOUT_S
-from b2ct.node.user_text import printable, read_xml
-from b2ct.node.vms import Vm
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.trial.report import Step, VmReport
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
+from b2ct.shared.node import packing
+from b2ct.shared.node.programs.trial_frontend import address_of
+from b2ct.shared.node.programs.trial_hypervisor import SCRIPT_TIMEOUT_S
+from b2ct.shared.node.user_text import printable, read_xml
+from b2ct.shared.node.vms import Vm
 from b2ct.system.ssh_keys import KeyPair, new_key
 from b2ct.text import debug
 from b2ct.text.console import human_time

@@ -14,9 +14,9 @@ from typing import Any, Final, NamedTuple
 
 from b2ct.errors import B2ctError
 from b2ct.model.services.usage import Prices, Rates
-from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import table
 
 PROGRAM: Final = "runuser -u oneadmin -- /usr/local/sbin/b2ct-usage"

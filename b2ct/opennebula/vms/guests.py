@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from b2ct.check.report import short_list
-from b2ct.node.user_text import number_of, printable
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.placement import DEAD_HOST_HELP
 from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, Host, PlacedVm, VmState, is_moving
 from b2ct.remote import liveness
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from b2ct.shared.node.user_text import number_of, printable
 
 LIST_GUESTS: Final = "virsh --connect qemu:///system list --name"
 

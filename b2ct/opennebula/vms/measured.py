@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from b2ct.node.user_text import number_of
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.state import Host
+from b2ct.shared.node.user_text import number_of
 
 #: A host reports every two minutes; monitord retries an unreachable host every three
 #: (monitord.conf).

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from b2ct.check.report import short_list
-from b2ct.node.capacity import HostCapacity
-from b2ct.node.requirements import compile_requirement
-from b2ct.node.user_text import printable
-from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot, Host, PlacedVm, VmState, is_moving
+from b2ct.shared.node.capacity import HostCapacity
+from b2ct.shared.node.requirements import compile_requirement
+from b2ct.shared.node.user_text import printable
+from b2ct.shared.node.vm_groups import Affinities
 
 #: For each VM ID, the IDs of the hosts to which the VM may move.
 Goal = Mapping[int, Collection[int]]

@@ -9,11 +9,15 @@ from enum import StrEnum
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from b2ct.node import vms as node_vms
-from b2ct.node.capacity import add_measurements, resources_of
-from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk, moves_without_host
-from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
+from b2ct.shared.node import vms as node_vms
+from b2ct.shared.node.capacity import add_measurements, resources_of
+from b2ct.shared.node.storage_drivers import (
+    disks_left_behind,
+    live_migration_risk,
+    moves_without_host,
+)
+from b2ct.shared.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.text.console import say
 
 DRAINED: Final = node_vms.DRAINED

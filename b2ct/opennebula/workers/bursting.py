@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from b2ct.derived.vpn import workers_vpn_node
 from b2ct.errors import B2ctError
-from b2ct.node.user_text import printable
 from b2ct.remote.hosts import Hosts
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_count
 
 REPORT_COMMAND: Final = "/usr/local/sbin/b2ct-overflow report"

@@ -11,9 +11,9 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model.services.workers import Workers
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import open_cloud
 from b2ct.remote.fleet import Login
+from b2ct.shared.node.packing import script
 
 #: Prints each host's capacity for VMs, in 1/100 CPU and KiB of memory. Ordinary OpenNebula users
 #: cannot see this.

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from b2ct.model import Site, format_size
 from b2ct.model.services.workers import StartedBy, Workers
-from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.grid_handover import grid_facts, grid_text
+from b2ct.shared.node.programs.ec2.catalogue import image_id
 
 #: The driver of DIRAC's CloudComputingElement for OpenNebula.
 _DIRAC_DRIVER: Final = (

@@ -17,14 +17,14 @@ from xml.etree import ElementTree
 from b2ct.errors import B2ctError
 from b2ct.model.opennebula.cloud import BUILTIN_USERS
 from b2ct.model.services.workers import StartedBy, Workers
-from b2ct.node import client
-from b2ct.node.ownership import find_owned
-from b2ct.node.pools import read_pool
-from b2ct.node.programs.ec2.client import call_action
-from b2ct.node.programs.ec2.errors import Ec2Error
-from b2ct.node.user_text import printable, text_of
 from b2ct.opennebula.workers.access import CloudAccess
 from b2ct.opennebula.workers.capacity import HostSize, capacity_problem
+from b2ct.shared.node import client
+from b2ct.shared.node.ownership import find_owned
+from b2ct.shared.node.pools import read_pool
+from b2ct.shared.node.programs.ec2.client import call_action
+from b2ct.shared.node.programs.ec2.errors import Ec2Error
+from b2ct.shared.node.user_text import printable, text_of
 from b2ct.text import debug
 from b2ct.text.console import human_count
 

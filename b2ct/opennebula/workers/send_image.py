@@ -22,12 +22,12 @@ from b2ct.inventory.roles.batch import cloud_settings
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
 from b2ct.model.services.clouds import CloudKind
-from b2ct.node.client import OneError, RefusedError
-from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.node.programs.overflow.opennebula import OpenNebula
-from b2ct.node.user_text import number_of, printable, text_of, write_template
 from b2ct.opennebula.desktop.transfer import ERROR, LOCKED, READY
 from b2ct.remote.fleet import Login, fleet
+from b2ct.shared.node.client import OneError, RefusedError
+from b2ct.shared.node.programs.ec2.catalogue import image_id
+from b2ct.shared.node.programs.overflow.opennebula import OpenNebula
+from b2ct.shared.node.user_text import number_of, printable, text_of, write_template
 from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import Progress
 

@@ -18,12 +18,12 @@ from b2ct.derived.wiring import wirings
 from b2ct.inventory.roles.cache import cache_addresses, proxies
 from b2ct.model import Role, Site
 from b2ct.model.services.workers import StartedBy, Workers
-from b2ct.node.packing import script
-from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.trial.vm import try_vm
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_count
 from iso_builder.progress import Progress
 

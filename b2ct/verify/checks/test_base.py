@@ -14,9 +14,9 @@ from testinfra.host import Host
 from b2ct.data import role_program
 from b2ct.declarations.roles import role_variables
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
-from b2ct.node.causes import Cause
-from b2ct.node.packing import script
 from b2ct.render.package_access import library
+from b2ct.shared.node.causes import Cause
+from b2ct.shared.node.packing import script
 from b2ct.verify.denials import DENIALS_COMMAND, read_denials
 from b2ct.verify.failure import CheckError
 from b2ct.verify.openings import Rule, uncovered_rules

@@ -9,7 +9,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.services.batch import BATCH_HOMES
-from b2ct.node.causes import Cause, Problem
+from b2ct.shared.node.causes import Cause, Problem
 from b2ct.verify.failure import assert_none
 
 GROUPS = ("batch",)

@@ -8,11 +8,11 @@ from itertools import product
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import ClusterState
 from testinfra.host import Host
 
 from b2ct.clusters import fencing
 from b2ct.clusters.cluster import CRM_MON, ClusterMembers, read_cluster
+from b2ct.shared.cluster_state import ClusterState
 from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)

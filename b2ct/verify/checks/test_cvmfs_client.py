@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from b2ct.verify import clients
 
 GROUPS = ("cvmfs",)

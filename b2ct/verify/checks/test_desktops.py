@@ -8,11 +8,11 @@ from xml.etree.ElementTree import Element
 import pytest
 
 from b2ct.model import Role
-from b2ct.node.vms import MINE
 from b2ct.opennebula.desktop.template import IMPORTED, OVMF_CODE
 from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY_IMAGE_NAME
 from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.vms import MINE
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)

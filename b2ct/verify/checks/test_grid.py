@@ -10,7 +10,7 @@ from testinfra.host import Host
 
 from b2ct.model.services.batch import BATCH_HOMES
 from b2ct.model.services.grid import GRID_JOBS
-from b2ct.node.causes import Cause, Problem
+from b2ct.shared.node.causes import Cause, Problem
 from b2ct.verify import companions
 from b2ct.verify.failure import assert_none
 

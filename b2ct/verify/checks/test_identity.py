@@ -11,10 +11,10 @@ from testinfra.host import Host
 
 from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER
 from b2ct.model.services.identity import FIRST_LOGIN_DRIVER
-from b2ct.node.packing import script
-from b2ct.node.programs.ldap_login import PLAIN_NAME
-from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.ldap_login import PLAIN_NAME
+from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 from b2ct.verify.failure import outside
 from b2ct.verify.objects import REDEPLOY_HINT

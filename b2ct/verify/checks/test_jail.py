@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.programs.jail.gate import HOOK
+from b2ct.shared.node.programs.jail.gate import HOOK
 from b2ct.verify import companions
 
 GROUPS = ("jail",)

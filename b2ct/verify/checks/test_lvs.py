@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.packing import script
-from b2ct.node.programs.deployed.state import KEEPALIVED_CONF, lvs_marks
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.deployed.state import KEEPALIVED_CONF, lvs_marks
 
 GROUPS = ("lvs",)
 UNITS = ("keepalived", "b2ct-lvs-held")

@@ -11,7 +11,7 @@ from testinfra.host import Host
 
 from b2ct.model.paths import MARIADB_DATA
 from b2ct.model.ports import GALERA_PORTS
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from b2ct.verify import clients
 from b2ct.verify.files import age_s
 

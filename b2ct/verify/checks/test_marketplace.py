@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.programs.marketplace import LINKS_DIR, NAME
+from b2ct.shared.node.programs.marketplace import LINKS_DIR, NAME
 from b2ct.verify import companions
 
 GROUPS = ("marketplace",)

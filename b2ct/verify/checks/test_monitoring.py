@@ -13,8 +13,8 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import CONFIGURATION
-from b2ct.node.causes import Cause, Problem
-from b2ct.node.packing import script
+from b2ct.shared.node.causes import Cause, Problem
+from b2ct.shared.node.packing import script
 from b2ct.verify.failure import assert_none, outside
 from b2ct.verify.files import age_s
 from b2ct.verify.needed_units import is_needed

@@ -17,10 +17,10 @@ from b2ct.data import role_program
 from b2ct.model import Role, ports
 from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT
-from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import is_active
+from b2ct.shared.node.client import DEFAULT_ENDPOINT
+from b2ct.shared.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT
+from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site

@@ -9,26 +9,26 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
-    conflicts,
-    lost,
-    quotas,
-    ranges,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import permissions
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from testinfra.host import Host
 
 from b2ct.check.networks.leases import held_addresses
 from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS
-from b2ct.node.user_text import number_of
 from b2ct.opennebula.frontend import is_active
 from b2ct.opennebula.objects import parse_pools, pools_script
 from b2ct.opennebula.vms.guests import unmanaged_guests
 from b2ct.opennebula.vms.state import DRAINED, host_of
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.bans import Bans
+from b2ct.shared.node.user_text import number_of
+from b2ct.shared.opennebula import (
+    conflicts,
+    lost,
+    quotas,
+    ranges,
+)
+from b2ct.shared.opennebula.owned import permissions
+from b2ct.shared.opennebula.record import requested_ranges
+from b2ct.shared.opennebula.template import escaped_subject
 from b2ct.verify.job import Job
 from b2ct.verify.objects import REDEPLOY_HINT, XML_TAGS, CloudObjects, singular_kind
 

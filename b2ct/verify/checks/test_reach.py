@@ -13,8 +13,8 @@ from testinfra.host import Host
 from b2ct.derived.equipment import SSH_PORT, Endpoint, infrastructure_endpoints, parse_ipv4
 from b2ct.derived.reach import spare_address
 from b2ct.model import Site
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
+from b2ct.shared.node.packing import script
 from b2ct.verify.job import TRIAL, Job
 from b2ct.verify.model import Trial
 

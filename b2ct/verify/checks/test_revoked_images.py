@@ -11,8 +11,8 @@ from testinfra.host import Host
 
 from b2ct.image.revocations import revocations
 from b2ct.image.sharing.import_disks import refresh_revocations
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.shared.node.packing import script
 from b2ct.text.console import human_count
 from b2ct.verify.job import Job
 

@@ -9,8 +9,8 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
+from b2ct.shared.node.packing import script
 from b2ct.verify import clients
 
 GROUPS = ("control",)

@@ -11,7 +11,7 @@ from testinfra.host import Host
 
 from b2ct.derived.stratum_ones import host_of, site_server_urls
 from b2ct.model.ports import SQUID_SNMP_PORT
-from b2ct.node.causes import Cause
+from b2ct.shared.node.causes import Cause
 from b2ct.verify import clients
 from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
-from b2ct.node.vms import Vm
 from b2ct.opennebula import dependent_images, storage_contents
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import SharedStorage
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.storage_drivers import LVM_DRIVERS, SHARED_FS_DRIVERS
+from b2ct.shared.node.vms import Vm
 from b2ct.verify.companions import assert_drivers_guarded
 from b2ct.verify.job import Job
 

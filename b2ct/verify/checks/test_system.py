@@ -8,10 +8,10 @@ from typing import Literal
 import pytest
 from testinfra.host import Host
 
-from b2ct.node import causes
 from b2ct.raid.arrays import READ_ARRAYS_COMMAND, read_arrays
 from b2ct.remote import clocks
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node import causes
 from b2ct.verify import disk_usage
 from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job

@@ -12,7 +12,7 @@ from testinfra.host import Host
 from b2ct.model import Rocci
 from b2ct.model.paths import CA_FOLDER, CONFIGURATION, TLS_FOLDER
 from b2ct.model.ports import HTTPS_PORT, STATUS_PAGE_PORT
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from b2ct.verify.job import Job
 
 GROUPS = ("all",)

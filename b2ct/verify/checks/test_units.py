@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from testinfra.host import Host
 
-from b2ct.node.causes import Cause
+from b2ct.shared.node.causes import Cause
 from b2ct.verify import running_units
 from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job

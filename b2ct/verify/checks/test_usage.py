@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node import causes
 from b2ct.opennebula.frontend import is_active
 from b2ct.opennebula.usage.report import PROGRAM, STALE_S
+from b2ct.shared.node import causes
 from b2ct.verify.failure import CheckError
 
 GROUPS = ("usage",)

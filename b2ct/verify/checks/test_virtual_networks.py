@@ -8,16 +8,16 @@ from itertools import combinations
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import (
-    NetworkWiring,
-)
 from testinfra.host import Host
 
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS
-from b2ct.node.network_drivers import BRIDGING, LEASES_ONLY
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.network_drivers import BRIDGING, LEASES_ONLY
+from b2ct.shared.node.packing import script
+from b2ct.shared.opennebula.network_changes import (
+    NetworkWiring,
+)
 from b2ct.verify import port_filter
 from b2ct.verify.job import Job
 

@@ -10,8 +10,8 @@ from testinfra.host import Host
 
 from b2ct.derived.cloud_resolved import nat_network
 from b2ct.model.ports import VXLAN_PORT
-from b2ct.node.packing import script
 from b2ct.opennebula.frontend import is_active
+from b2ct.shared.node.packing import script
 from b2ct.verify.job import Job
 
 GROUPS = ("vm_network",)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 
 GROUPS = ("control",)
 UNITS = ("nginx",)

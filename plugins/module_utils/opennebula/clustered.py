@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
+from .engine import Step
+from .owned import Owned
+from .xml import ids_of
 
 
 class Clustered(Owned):

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import UNTAGGED
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
+from ..node.network_drivers import UNTAGGED
+from ..node.user_text import number_of, text_of
+from . import lost, ranges
+from .record import (
     SiteComparison,
     range_identity,
     requested_ranges,

@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import numbered
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
+from ..node.lists import numbered
+from ..node.storage_drivers import (
     IMAGES_AS_FILES,
     LVM_DRIVERS,
     NEED_SHARED_FS_DRIVERS,
     system_driver,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.vms import Vm
+from ..node.user_text import number_of, text_of
+from ..node.vms import Vm
 
 #: The types of datastores, in the order of oned's numbers.
 DATASTORE_TYPES = ("image", "system", "file", "backup")

@@ -6,16 +6,16 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ownership
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import read_pool
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
+from ..node.bans import Bans
+from ..node.client import Client, OneError
+from ..node.ownership import Ownership
+from ..node.pools import read_pool
+from ..node.user_text import (
     number_of,
     printable,
     text_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+from .pools import (
     KINDS,
     OWNED_KINDS,
     by_name,

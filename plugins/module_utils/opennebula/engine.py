@@ -21,8 +21,9 @@ from xml.etree.ElementTree import Element
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible.module_utils.common.warnings import warn
-from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
+
+from .. import no_log
+from ..node.client import (
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
     NO_EXISTS,
@@ -30,18 +31,18 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
     OneError,
     RefusedError,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
+from ..node.user_text import (
     number_of,
     printable,
     text_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import NameLookup
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import (
+from . import template as texts
+from .directory import NameLookup
+from .merge import (
     differing_attributes,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
+from .pools import KINDS
+from .xml import attributes_of
 
 CONNECTION_OPTIONS: dict[str, Any] = {
     "endpoint": {"type": "str", "default": DEFAULT_ENDPOINT},

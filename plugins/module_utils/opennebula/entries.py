@@ -12,9 +12,10 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
+
+from .. import no_log
+from ..node.client import OneError
+from .engine import (
     CONNECTION_OPTIONS,
     OWNERS_OPTION,
     Kind,

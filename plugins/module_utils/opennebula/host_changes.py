@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+from ..node.user_text import number_of, text_of
 
 _OFFLINE_STATE = 8
 

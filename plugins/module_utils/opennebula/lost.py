@@ -6,23 +6,23 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
+from ..node.user_text import (
     number_of,
     printable,
     text_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+from . import quotas, ranges
+from .engine import Step
+from .pools import (
     KINDS,
     OWNED_KINDS,
     Pools,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
+from .record import (
     DIRECTORY_DRIVERS,
     SiteComparison,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
+from .xml import ids_of
 
 _ONEADMIN_GROUP_ID = 0
 _USERS_GROUP_ID = 1

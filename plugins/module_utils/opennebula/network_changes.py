@@ -12,17 +12,17 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import MAX_LISTED, short_list
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import UNTAGGED
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
+from ..node.lists import MAX_LISTED, short_list
+from ..node.network_drivers import UNTAGGED
+from ..node.user_text import (
     number_of,
     printable,
     text_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
+from . import ranges
+from .pools import Pools
+from .record import requested_ranges
+from .xml import ids_of
 
 _TAGGING_DRIVERS = frozenset({"802.1Q", "vxlan"})
 #: NICs with these drivers can share a network.

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step
+from ..node.client import OneError
+from ..node.user_text import number_of, text_of
+from .engine import Kind, Step
 
 _PERMISSION_PATHS = tuple(
     f"PERMISSIONS/{party}_{right}" for party in ("OWNER", "GROUP", "OTHER") for right in "UMA"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ownership import Ownership
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.pools import RECORD_TYPE, read_pools
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
+from ..node.client import OneError
+from ..node.ownership import Ownership
+from ..node.pools import RECORD_TYPE, read_pools
+from ..node.user_text import (
     number_of,
     printable,
     text_of,

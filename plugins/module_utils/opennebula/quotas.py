@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import compose
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
+from ..node.client import OneError
+from .template import compose
+from .xml import attributes_of
 
 _SPECIAL_VALUES = {"default": "-1", "unlimited": "-2"}
 SPECIAL_NAMES = {value: keyword for keyword, value in _SPECIAL_VALUES.items()}

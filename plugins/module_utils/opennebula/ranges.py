@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import ChangePlan, Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import is_stored_as
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
+from ..node.client import OneError
+from ..node.user_text import number_of
+from . import template as texts
+from .engine import ChangePlan, Step
+from .merge import is_stored_as
+from .xml import attributes_of
 
 #: Keys that identify a range, by its type; oned cannot change them.
 _IDENTITY_KEYS = {

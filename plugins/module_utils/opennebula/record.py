@@ -17,17 +17,17 @@ from dataclasses import dataclass, field
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges, rules
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+from ..node.client import OneError
+from ..node.user_text import number_of, text_of
+from . import quotas, ranges, rules
+from .engine import Step
+from .pools import (
     KINDS,
     OWNED_KINDS,
     RECORD_TYPE,
     Pools,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
+from .xml import ids_of
 
 #: The list variables of the role opennebula_objects, without their common prefix.
 OBJECT_LISTS = (*(f"{kind.replace(' ', '_')}s" for kind in KINDS), "quotas", "acls")

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+from ..node.client import OneError
+from ..node.user_text import number_of, text_of
 
 _INDIVIDUAL_FLAG = 0x100000000
 _GROUP_FLAG = 0x200000000

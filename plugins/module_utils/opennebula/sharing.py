@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import rules
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import NameLookup
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
+from ..node.user_text import number_of, text_of
+from . import rules
+from .directory import NameLookup
+from .engine import Step
 
 _USE = rules.RIGHTS["USE"]
 

@@ -15,7 +15,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from xml.sax.saxutils import escape
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+from ..node.client import OneError
 
 _KEY = re.compile(r"[A-Za-z_][A-Za-z0-9_]*\Z")
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ufffe\uffff\ud800-\udfff]")

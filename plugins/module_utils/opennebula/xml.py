@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import numbers_in
+from ..node.user_text import numbers_in
 
 
 def ids_of(element: Element, path: str) -> list[int]:

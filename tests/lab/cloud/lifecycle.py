@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from b2ct.derived.datastores import BUILT_IN_DATASTORES
 from b2ct.model.paths import DATASTORES
-from b2ct.node.storage_drivers import LIVE_MIGRATION_REFUSED
+from b2ct.shared.node.storage_drivers import LIVE_MIGRATION_REFUSED
 from tests.lab.cloud.ceph_server import CephServer
 from tests.lab.cloud.cloud import LabCloud, until
 from tests.lab.cloud.stages import migrate_while_writing

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from b2ct.node.programs.jail.gate import HOOK
+from b2ct.shared.node.programs.jail.gate import HOOK
 from tests.lab.runs import until
 from tests.lab.services.clients import call, read
 from tests.lab.services.nodes import HYPERVISOR, current_lab, run_on

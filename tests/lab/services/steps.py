@@ -7,7 +7,7 @@ import subprocess
 import pytest
 import yaml
 
-from b2ct.node import appliances
+from b2ct.shared.node import appliances
 from tests.lab.pairs import TIMEOUT_S
 from tests.lab.runs import ANSIBLE_ENV, READ_BOOT_ID, ROOT, log_progress, play_checked, until
 from tests.lab.services import clients, grid, uses

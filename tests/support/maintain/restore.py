@@ -13,7 +13,7 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import backup, restore
 from b2ct.maintain.site import RunningSite
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from iso_builder.progress import silent
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned import database, images, lifecycle, networks, vms

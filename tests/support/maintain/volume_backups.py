@@ -8,7 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 
 MIB = 1 << 20
 GROUP = "vg-one-0"

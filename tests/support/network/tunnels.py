@@ -32,7 +32,7 @@ while True:
         subprocess.Popen(["bash", "-c", sys.argv[1]], stdin=link, stdout=link, env=variables)
 """
 _TUNNEL_PRELUDE = """
-from b2ct.node.programs.overflow.tunnel import Keepalive, Tunnel
+from b2ct.shared.node.programs.overflow.tunnel import Keepalive, Tunnel
 tunnel = Tunnel("b2ct-workers", "10.99.0.0/22")
 """
 
@@ -119,7 +119,7 @@ class VpnHosts(Namespaces):
     def watch(self, name: str) -> str:
         """Run a single round of b2ct-vpn on a host, and return the problems that it prints."""
         code = (
-            "from b2ct.node.programs.vpn import rounds, watch\n"
+            "from b2ct.shared.node.programs.vpn import rounds, watch\n"
             "print(*watch(rounds.settings_of('vpn')))"
         )
         return self.sh(name, sys.executable, code)

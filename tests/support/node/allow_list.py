@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from xml.etree import ElementTree
 
 from b2ct.data import role_program
-from b2ct.node.client import AUTHORIZATION, RefusedError
-from b2ct.node.programs.guard.calls import Call
-from b2ct.node.programs.guard.filtering import CallFilter
-from b2ct.node.programs.guard.questions import Caller
-from b2ct.node.programs.guard.table import Table, for_site
+from b2ct.shared.node.client import AUTHORIZATION, RefusedError
+from b2ct.shared.node.programs.guard.calls import Call
+from b2ct.shared.node.programs.guard.filtering import CallFilter
+from b2ct.shared.node.programs.guard.questions import Caller
+from b2ct.shared.node.programs.guard.table import Table, for_site
 
 SHIPPED_TEXT = role_program("opennebula_frontend", "allow-list.txt")
 ADA_UID = 2

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from b2ct.node import client
-from b2ct.node.programs.ban_list import BanList, apply_list, parse
+from b2ct.shared.node import client
+from b2ct.shared.node.programs.ban_list import BanList, apply_list, parse
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import LOGIN, Client
 

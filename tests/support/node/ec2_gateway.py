@@ -10,9 +10,9 @@ from collections.abc import Iterator
 import boto3
 from botocore.config import Config
 
-from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.node.programs.ec2.gateway import Gateway
-from b2ct.node.programs.ec2.server import Server
+from b2ct.shared.node.programs.ec2.catalogue import image_id
+from b2ct.shared.node.programs.ec2.gateway import Gateway
+from b2ct.shared.node.programs.ec2.server import Server
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import Client
 

@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Iterator
 from xml.sax.saxutils import escape
 
-from b2ct.node.programs.guard.relay import Relay
+from b2ct.shared.node.programs.guard.relay import Relay
 from tests.support.node.allow_list import TABLE
 from tests.support.opennebula.client import LOGIN
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from b2ct.node.programs import grid_bans
+from b2ct.shared.node.programs import grid_bans
 from tests.support.ansible import role_settings
 
 NOW = 1_800_000_000

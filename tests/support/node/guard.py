@@ -16,9 +16,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.node import serveradmin
-from b2ct.node.client import Client as NodeClient
-from b2ct.node.programs.guard.table import INSTALLED_FILE
+from b2ct.shared.node import serveradmin
+from b2ct.shared.node.client import Client as NodeClient
+from b2ct.shared.node.programs.guard.table import INSTALLED_FILE
 from tests.support.doubles.oned import Oned, logins
 from tests.support.node.allow_list import site_text
 from tests.support.node.node_programs import install_program, oned_replacements

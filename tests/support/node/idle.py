@@ -17,9 +17,9 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.maintain.switching.power_vms import NOTE_ATTRIBUTE
-from b2ct.node.ownership import NOTES_KEY
-from b2ct.node.programs import idle
 from b2ct.opennebula.vms.state import DRAINED
+from b2ct.shared.node.ownership import NOTES_KEY
+from b2ct.shared.node.programs import idle
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Oned
 from tests.support.doubles.oned.direct import DirectOned

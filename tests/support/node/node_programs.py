@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from b2ct.node import packing
+from b2ct.shared.node import packing
 
 
 def install_program(

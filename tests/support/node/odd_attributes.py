@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from b2ct.node.programs.guard.table import Table
+from b2ct.shared.node.programs.guard.table import Table
 
 MARKER = "B2CTMARK"
 #: A character that means something to XML or to a shell, or a path, beside the marker.

@@ -6,11 +6,11 @@ import json
 import time
 from concurrent.futures import wait
 
-from b2ct.node import client
-from b2ct.node.hypervisors import HostError
-from b2ct.node.programs.jail import checks, controller
-from b2ct.node.programs.jail.controller import NOTE, QuarantineController
-from b2ct.node.vms import ACTIVE
+from b2ct.shared.node import client
+from b2ct.shared.node.hypervisors import HostError
+from b2ct.shared.node.programs.jail import checks, controller
+from b2ct.shared.node.programs.jail.controller import NOTE, QuarantineController
+from b2ct.shared.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.opennebula.client import LOGIN, Client
 

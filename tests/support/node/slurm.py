@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.packing import inline
+from b2ct.shared.node.packing import inline
 from tests.support.ansible import role_settings
 from tests.support.ansible.templates import evaluate, load
 from tests.support.waiting import until

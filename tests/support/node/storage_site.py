@@ -7,7 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from b2ct.node.client import Client
+from b2ct.shared.node.client import Client
 from tests.storage import lvm_double
 from tests.support.doubles.oned.stage import OnedStage
 from tests.support.node.node_programs import install_program

@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.node.programs import usage as program
 from b2ct.remote.hosts import CommandResult
+from b2ct.shared.node.programs import usage as program
 from tests.support.doubles.oned.year import HOUR, MONTH_STARTS, QemuRun, ScriptedOned, ScriptedVm
 from tests.support.sites.site_texts import BASE
 

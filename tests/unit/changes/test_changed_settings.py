@@ -13,8 +13,8 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.deploy.run import Outcome, StageRunner
-from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from b2ct.shared.node.network_drivers import NAT_BRIDGE
 from tests.support.deploy.deployed_site import (
     CEPH,
     DATASTORES,

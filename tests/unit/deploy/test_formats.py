@@ -23,10 +23,10 @@ from b2ct.image.sharing import folder as published
 from b2ct.image.store import DISK_FILE, Manifest, images_folder, stored_images, write_manifest
 from b2ct.lab import running
 from b2ct.media import manifest as media
-from b2ct.node.packing import script
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.packing import script
 from iso_builder import keyinspect
 from iso_builder.errors import MediaError
 

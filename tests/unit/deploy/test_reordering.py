@@ -17,8 +17,8 @@ from b2ct.inventory.roles.workers_vpn import cache_relays
 from b2ct.load import VaultOptions, read_site
 from b2ct.load.site import check_text
 from b2ct.model import Role
-from b2ct.node.programs.deployed import numbers, state
 from b2ct.remote.fleet import select_hosts
+from b2ct.shared.node.programs.deployed import numbers, state
 from plugins.filter.keep_order import keep_order
 from plugins.filter.keep_turns import keep_turns
 from tests.support.ansible.templates import evaluate, load

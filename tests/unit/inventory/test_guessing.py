@@ -11,8 +11,8 @@ import pytest
 from passlib.pwd import default_wordsets
 
 from b2ct.inventory.secrets import check_secret
-from b2ct.node.passwords import USUAL_SUCCESSORS
-from b2ct.node.programs.guard.values import RejectionError
+from b2ct.shared.node.passwords import USUAL_SUCCESSORS
+from b2ct.shared.node.programs.guard.values import RejectionError
 from tests.support.node.allow_list import StubOned, filtered_arguments
 
 WEAK = """

@@ -4,9 +4,9 @@ import pytest
 
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
-from b2ct.node.client import Client
-from b2ct.node.vms import read_vms
 from b2ct.opennebula.vms_at_risk import vms_at_risk
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.vms import read_vms
 from tests.support.doubles.oned.stage import OnedStage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 from tests.support.sites.cloud_sites import check_site, write_site

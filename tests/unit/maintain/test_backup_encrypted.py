@@ -4,8 +4,8 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.backup_attached import _disk
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, POWEROFF, RUNNING, Vm
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import ACTIVE, POWEROFF, RUNNING, Vm
 
 IMAGE = read_xml("<IMAGE><ID>4</ID></IMAGE>")
 

@@ -21,9 +21,9 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from b2ct.maintain.backups import backup, backup_listing
-from b2ct.node.programs import volumes
-from b2ct.node.programs.volumes import extents, thin
-from b2ct.node.vms import Vm
+from b2ct.shared.node.programs import volumes
+from b2ct.shared.node.programs.volumes import extents, thin
+from b2ct.shared.node.vms import Vm
 from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned import images

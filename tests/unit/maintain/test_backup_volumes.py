@@ -13,7 +13,7 @@ import tarfile
 import pytest
 
 from b2ct.maintain.backups import backup
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from tests.support.clusters.san_disks import san  # noqa: F401 - a fixture
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned import images

@@ -11,9 +11,9 @@ from b2ct.deploy import lock, state
 from b2ct.errors import B2ctError
 from b2ct.maintain.access import ban
 from b2ct.maintain.backups.restore_database import survey_nodes
-from b2ct.node.pools import BAN_TYPE
 from b2ct.opennebula.accounts import read_accounts
 from b2ct.opennebula.oned import Oned as Relay
+from b2ct.shared.node.pools import BAN_TYPE
 from b2ct.verify.checks import test_opennebula_objects as checks
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as attrs

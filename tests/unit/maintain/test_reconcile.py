@@ -11,10 +11,10 @@ import subprocess
 
 import pytest
 
-from b2ct.node.bans import Bans, is_enabled
-from b2ct.node.pools import GATE_PREFIX
-from b2ct.node.programs import reconcile, survey
-from b2ct.node.user_text import read_xml
+from b2ct.shared.node.bans import Bans, is_enabled
+from b2ct.shared.node.pools import GATE_PREFIX
+from b2ct.shared.node.programs import reconcile, survey
+from b2ct.shared.node.user_text import read_xml
 from tests.support.waiting import until
 
 MAC = "02:00:0a:1e:00:01"

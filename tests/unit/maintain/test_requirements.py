@@ -6,7 +6,7 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.node.requirements import compile_requirement
+from b2ct.shared.node.requirements import compile_requirement
 
 HOST = fromstring(
     "<HOST><ID>3</ID><NAME>node3</NAME><CLUSTER_ID>100</CLUSTER_ID>"

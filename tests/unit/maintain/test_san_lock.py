@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node import packing
+from b2ct.shared.node import packing
 
 LOCKS = ("tm-fs_lvm-0.lock", "tm-onelvm-vg-one-0.lock")
 #: Fake LVM commands for a volume group whose LUN has grown. pvresize logs each lock that is held.

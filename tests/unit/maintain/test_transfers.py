@@ -23,7 +23,7 @@ from b2ct.deploy.view import view
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import stop_opennebula
 from b2ct.maintain.switching.power import PowerControl
-from b2ct.node.programs import transfers
+from b2ct.shared.node.programs import transfers
 from tests.support.deploy.folder_node import Node
 from tests.support.maintain.control import active_units, install_units, make_ha_pair
 

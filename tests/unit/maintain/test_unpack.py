@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.maintain.backups.archive import DamagedArchiveError, scan_archive
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="it gives files to users")
 USER_ID = 4242

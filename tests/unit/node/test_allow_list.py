@@ -11,11 +11,11 @@ import time
 import pytest
 
 from b2ct.model.opennebula.lines import LINES
-from b2ct.node.client import AUTHORIZATION, OneError
-from b2ct.node.programs.guard import templates
-from b2ct.node.programs.guard.forms import form_of
-from b2ct.node.programs.guard.table import PASSWORD, Table, TableError
-from b2ct.node.programs.guard.values import RejectionError
+from b2ct.shared.node.client import AUTHORIZATION, OneError
+from b2ct.shared.node.programs.guard import templates
+from b2ct.shared.node.programs.guard.forms import form_of
+from b2ct.shared.node.programs.guard.table import PASSWORD, Table, TableError
+from b2ct.shared.node.programs.guard.values import RejectionError
 from tests.opennebula.upstream_names import unclassified
 from tests.support.node.allow_list import TABLE, StubOned, filtered_arguments, site_text
 from tests.support.node.filter_calls import in_any_syntax, template_as_xml

@@ -10,10 +10,10 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 import trustme
 
-from b2ct.node import client
-from b2ct.node.bans import BanManager, Bans
-from b2ct.node.programs.ban_list import BanList, download, parse
-from b2ct.node.programs.guard.values import check_text
+from b2ct.shared.node import client
+from b2ct.shared.node.bans import BanManager, Bans
+from b2ct.shared.node.programs.ban_list import BanList, download, parse
+from b2ct.shared.node.programs.guard.values import check_text
 from tests.support.node.ban_lists import NOW, SUBJECT, UNRELATED_ENTRIES, BanListSite
 from tests.support.opennebula.fixtures import make_oned
 

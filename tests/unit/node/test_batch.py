@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.node.programs import batch
+from b2ct.shared.node.programs import batch
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault, Oned
 from tests.support.node.node_programs import install_program
@@ -373,7 +373,7 @@ def test_other_users_oversized_object_does_not_block_worker_start(
     share_foreign_object(
         queue, kind, f'NAME="large"\nSIZE=1\nA={"x" * 50000}', *[1] * (kind == "image")
     )
-    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
+    monkeypatch.setattr("b2ct.shared.node.client._MAX_REPLY_BYTES", 50000)
     assert queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP") == 0
     assert queue.vm_names == ["belle-1"]
 

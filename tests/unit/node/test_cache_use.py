@@ -17,9 +17,9 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.load import load_site
-from b2ct.node.programs import cache_log, metrics
 from b2ct.opennebula import frontend
 from b2ct.opennebula.workers import software
+from b2ct.shared.node.programs import cache_log, metrics
 from tests.support.node.cache_log import DESY_URL, log_line
 from tests.support.node.monitoring import _metrics_settings
 

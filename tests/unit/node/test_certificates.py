@@ -14,9 +14,9 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from b2ct.node.packing import script
-from b2ct.node.programs.x509.revocations import RevocationList
-from b2ct.node.programs.x509.tool import RefusedError
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.x509.revocations import RevocationList
+from b2ct.shared.node.programs.x509.tool import RefusedError
 from tests.support.ansible import role_settings
 from tests.support.pki import CertificateHolder, root_ca
 from tests.support.waiting import LONG_TIMEOUT_S

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.programs.deployed import isolation
+from b2ct.shared.node.programs.deployed import isolation
 from tests.support.deploy.folder_node import Node
 
 

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from b2ct.node.programs.deployed import state
+from b2ct.shared.node.programs.deployed import state
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node.storage_drivers import disks_left_behind, moves_without_host
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import Vm
+from b2ct.shared.node.storage_drivers import disks_left_behind, moves_without_host
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import Vm
 
 
 def vm_with_disk(system: str, **disk: str) -> Vm:

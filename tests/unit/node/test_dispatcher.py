@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node import client
-from b2ct.node.capacity import resources_of
-from b2ct.node.programs import dispatcher
-from b2ct.node.programs.dispatcher import backfill
-from b2ct.node.programs.dispatcher.backfill import ATTEMPT_TIMEOUT_S, MAX_HOSTS, Backfill
-from b2ct.node.programs.dispatcher.cloud import DispatcherClient
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, DONE, FAILURES, HOLD, MAX_PENDING, PENDING, Vm
+from b2ct.shared.node import client
+from b2ct.shared.node.capacity import resources_of
+from b2ct.shared.node.programs import dispatcher
+from b2ct.shared.node.programs.dispatcher import backfill
+from b2ct.shared.node.programs.dispatcher.backfill import ATTEMPT_TIMEOUT_S, MAX_HOSTS, Backfill
+from b2ct.shared.node.programs.dispatcher.cloud import DispatcherClient
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import ACTIVE, DONE, FAILURES, HOLD, MAX_PENDING, PENDING, Vm
 from tests.support.doubles.oned import VmBehaviour
 from tests.support.opennebula.client import LOGIN, Client
 from tests.support.opennebula.fixtures import make_oned

@@ -23,11 +23,11 @@ from libcloud.compute.drivers.ec2 import EucNodeDriver
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.client import LostError
-from b2ct.node.programs.ec2 import account, gateway, launch, signature, wire
-from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.node.programs.ec2.client import signed_query
-from b2ct.node.vms import ACTIVE, DONE, MAX_PENDING, POWEROFF
+from b2ct.shared.node.client import LostError
+from b2ct.shared.node.programs.ec2 import account, gateway, launch, signature, wire
+from b2ct.shared.node.programs.ec2.catalogue import image_id
+from b2ct.shared.node.programs.ec2.client import signed_query
+from b2ct.shared.node.vms import ACTIVE, DONE, MAX_PENDING, POWEROFF
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault, VmBehaviour
 from tests.support.doubles.oned import attributes as attrs

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.node.client import ACTION, RefusedError
-from b2ct.node.programs.ec2 import instances
-from b2ct.node.programs.ec2.errors import Ec2Error
-from b2ct.node.user_text import read_xml
+from b2ct.shared.node.client import ACTION, RefusedError
+from b2ct.shared.node.programs.ec2 import instances
+from b2ct.shared.node.programs.ec2.errors import Ec2Error
+from b2ct.shared.node.user_text import read_xml
 
 #: The enums of include/VirtualMachine.h, in order; ``-`` marks an unused number.
 STATES = """INIT PENDING HOLD - STOPPED SUSPENDED DONE - POWEROFF UNDEPLOYED CLONING

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.node import packing
-from b2ct.node.programs import fence
+from b2ct.shared.node import packing
+from b2ct.shared.node.programs import fence
 from tests.support.ansible.inventory import ROOT, ansible
 from tests.support.waiting import until
 

@@ -17,14 +17,14 @@ from xmlrpc.server import SimpleXMLRPCServer
 
 import pytest
 
-from b2ct.node.client import AUTHENTICATION, AUTHORIZATION, RefusedError
-from b2ct.node.client import Client as NodeClient
-from b2ct.node.programs.guard import port_probe, templates
-from b2ct.node.programs.guard.calls import Call, read_call, write_call
-from b2ct.node.programs.guard.filtering import PERSISTENT_STARTS
-from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
-from b2ct.node.programs.guard.tampering import TamperingScan
-from b2ct.node.programs.guard.values import RejectionError, check_text
+from b2ct.shared.node.client import AUTHENTICATION, AUTHORIZATION, RefusedError
+from b2ct.shared.node.client import Client as NodeClient
+from b2ct.shared.node.programs.guard import port_probe, templates
+from b2ct.shared.node.programs.guard.calls import Call, read_call, write_call
+from b2ct.shared.node.programs.guard.filtering import PERSISTENT_STARTS
+from b2ct.shared.node.programs.guard.relay import MAX_CALL_BYTES
+from b2ct.shared.node.programs.guard.tampering import TamperingScan
+from b2ct.shared.node.programs.guard.values import RejectionError, check_text
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.node.allow_list import TABLE, StubOned, filtered_arguments

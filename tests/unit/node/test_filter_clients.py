@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node.programs.guard import templates
+from b2ct.shared.node.programs.guard import templates
 from tests.support.node.allow_list import StubOned, filtered_arguments
 
 IDENTITY = 'USER_IDENTITY="ada@example.org" USER_X509_DN="/DC=org/CN=Ada Lovelace"'

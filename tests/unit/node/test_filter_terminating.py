@@ -7,10 +7,10 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.node.programs.guard.calls import Call
-from b2ct.node.programs.guard.terminating import check_termination
-from b2ct.node.programs.guard.values import RejectionError
-from b2ct.node.vms import ACTIVE, FAILURES, HOLD, PENDING, POWEROFF, RUNNING
+from b2ct.shared.node.programs.guard.calls import Call
+from b2ct.shared.node.programs.guard.terminating import check_termination
+from b2ct.shared.node.programs.guard.values import RejectionError
+from b2ct.shared.node.vms import ACTIVE, FAILURES, HOLD, PENDING, POWEROFF, RUNNING
 
 BOOT_FAILURE = 36
 COPIED = "<SAVE>YES</SAVE><TM_MAD>local</TM_MAD>"

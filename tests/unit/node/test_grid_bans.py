@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node.programs import grid_gate
-from b2ct.node.programs.ban_list import BanList, parse
+from b2ct.shared.node.programs import grid_gate
+from b2ct.shared.node.programs.ban_list import BanList, parse
 from tests.support.ansible import role_settings
 from tests.support.node.grid_bans import MONTH_AGO, NOW, apply_ban_list
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.node.programs import grid_gate
+from b2ct.shared.node.programs import grid_gate
 from tests.support.ansible import role_settings
 
 

@@ -17,10 +17,10 @@ from hypothesis import strategies as st
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
-from b2ct.node import serveradmin
-from b2ct.node.client import Client as NodeClient
-from b2ct.node.programs.guard import proof, token_exchange
-from b2ct.node.programs.guard.tokens import Tokens
+from b2ct.shared.node import serveradmin
+from b2ct.shared.node.client import Client as NodeClient
+from b2ct.shared.node.programs.guard import proof, token_exchange
+from b2ct.shared.node.programs.guard.tokens import Tokens
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import logins
@@ -332,7 +332,7 @@ def test_server_accounts_are_found_even_if_the_user_pool_is_oversized(front, mon
     front.admin("one.user.allocate", "portal", "key", "server_cipher", [1])
     for user_id in (front.ada, front.ada + 1):
         front.admin("one.user.update", user_id, f'LARGE="{"x" * 40_000}"', 1)
-    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 70_000)
+    monkeypatch.setattr("b2ct.shared.node.client._MAX_REPLY_BYTES", 70_000)
     oned = NodeClient(front.oned.endpoint, str(front.folder / "one_auth"))
     assert serveradmin.other_server_accounts(oned) == {"portal": "server_cipher"}
     assert proof.report(oned, front.guard)["without_web"] == []

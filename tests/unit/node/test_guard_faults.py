@@ -16,11 +16,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from b2ct.node.client import AUTHENTICATION, OneError, RefusedError
-from b2ct.node.client import Client as NodeClient
-from b2ct.node.programs.guard import templates
-from b2ct.node.programs.guard.calls import Call, write_call
-from b2ct.node.programs.guard.relay import MAX_CALL_BYTES
+from b2ct.shared.node.client import AUTHENTICATION, OneError, RefusedError
+from b2ct.shared.node.client import Client as NodeClient
+from b2ct.shared.node.programs.guard import templates
+from b2ct.shared.node.programs.guard.calls import Call, write_call
+from b2ct.shared.node.programs.guard.relay import MAX_CALL_BYTES
 from plugins.module_utils.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned

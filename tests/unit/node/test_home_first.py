@@ -10,9 +10,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.node import slurm as commands
-from b2ct.node.programs.overflow import ledger, scaler
-from b2ct.node.programs.overflow.cloud import VM_RUNNING, ListedVm
+from b2ct.shared.node import slurm as commands
+from b2ct.shared.node.programs.overflow import ledger, scaler
+from b2ct.shared.node.programs.overflow.cloud import VM_RUNNING, ListedVm
 from tests.support.ansible.templates import load
 from tests.support.doubles.remote_clouds import control_node_variables, render_role_file
 from tests.support.node.slurm import PHYS_ACCOUNT, ROLE, slurm  # noqa: F401 - a fixture

@@ -19,9 +19,9 @@ from jinja2 import Environment
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node import outages, packing
-from b2ct.node.client import RefusedError, TooLargeError
-from b2ct.node.programs import host_failure
+from b2ct.shared.node import outages, packing
+from b2ct.shared.node.client import RefusedError, TooLargeError
+from b2ct.shared.node.programs import host_failure
 from tests.support.node.odd_values import is_harmless
 
 ROLE = Path(__file__).resolve().parents[3] / "roles" / "opennebula_frontend"

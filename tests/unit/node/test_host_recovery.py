@@ -15,10 +15,10 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from b2ct.maintain.switching import volumes
-from b2ct.node import outages
-from b2ct.node.client import NO_EXISTS, OneError, RefusedError
-from b2ct.node.hypervisors import HostError
-from b2ct.node.programs import host_failure, host_recovery
+from b2ct.shared.node import outages
+from b2ct.shared.node.client import NO_EXISTS, OneError, RefusedError
+from b2ct.shared.node.hypervisors import HostError
+from b2ct.shared.node.programs import host_failure, host_recovery
 from tests.support.ansible import role_settings
 
 NODE_ROLE = Path(__file__).parents[3] / "roles/opennebula_node"

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from b2ct.node.programs import image_cache_hypervisor
+from b2ct.shared.node.programs import image_cache_hypervisor
 from tests.support.ansible import role_settings
 from tests.support.node.node_programs import install_program
 

@@ -14,14 +14,14 @@ from xml.etree.ElementTree import fromstring
 import pytest
 
 from b2ct.data import role_program
-from b2ct.node import upload_folder
-from b2ct.node.disk_headers import DamagedError
-from b2ct.node.programs.guard import importing
-from b2ct.node.programs.guard.values import RejectionError
-from b2ct.node.programs.storage_step import download, download_rules, image_files
-from b2ct.node.programs.storage_step.download_rules import DownloadRules
-from b2ct.node.programs.storage_step.hosts import StepError
-from b2ct.node.programs.storage_step.image_sources import Transfer
+from b2ct.shared.node import upload_folder
+from b2ct.shared.node.disk_headers import DamagedError
+from b2ct.shared.node.programs.guard import importing
+from b2ct.shared.node.programs.guard.values import RejectionError
+from b2ct.shared.node.programs.storage_step import download, download_rules, image_files
+from b2ct.shared.node.programs.storage_step.download_rules import DownloadRules
+from b2ct.shared.node.programs.storage_step.hosts import StepError
+from b2ct.shared.node.programs.storage_step.image_sources import Transfer
 from tests.support.node.allow_list import filtered_arguments
 from tests.support.node.node_programs import install_program
 

@@ -10,13 +10,13 @@ import sys
 import pytest
 import yaml
 
-from b2ct.node import client
-from b2ct.node.pools import JAIL_TYPE
-from b2ct.node.programs.guard.values import check_text
-from b2ct.node.programs.jail import controller, gate, script
-from b2ct.node.programs.jail.controller import NOTE
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, POWEROFF, read_vms
+from b2ct.shared.node import client
+from b2ct.shared.node.pools import JAIL_TYPE
+from b2ct.shared.node.programs.guard.values import check_text
+from b2ct.shared.node.programs.jail import controller, gate, script
+from b2ct.shared.node.programs.jail.controller import NOTE
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import ACTIVE, POWEROFF, read_vms
 from tests.support.node.quarantine import DAY, QuarantineSite
 from tests.support.opennebula.fixtures import make_oned
 from tests.support.pages import section
@@ -396,7 +396,7 @@ def test_hook_refuses_a_quarantined_nic_with_a_second_target_name():
 #: Runs in its own namespaces: a bridge with guests 1 and 2, the scanner (3) and a mirror (4).
 _NETWORK_TEST_SCRIPT = r"""
 import base64, json, subprocess
-from b2ct.node.programs.jail import gate
+from b2ct.shared.node.programs.jail import gate
 
 def sh(script):
     return subprocess.run(["sh", "-ec", script]).returncode == 0
@@ -474,7 +474,8 @@ def test_nic_that_bypassed_the_network_hook_is_blocked_too(tmp_path):
         (tmp_path / f"{name}.xml").write_text(f"<!-- generated -->\n{text}")
     desired = {"free": ["one-5-0"], "bridges": ["br"], "held": [], "near": [], "scanners": []}
     update_code = (
-        f"from b2ct.node.programs.jail import gate\ngate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
+        f"from b2ct.shared.node.programs.jail import gate\n"
+        f"gate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
         f"gate.update({desired | {'mirrors': []}}, [])"
     )
     script = """for name in one-1-0 one-5-0 one-3-0 vnet0; do ip link add $name up type bridge; done
@@ -500,7 +501,8 @@ def test_released_nic_unknown_to_oned_stays_released_while_its_guest_runs(tmp_pa
     before = empty | {"free": [f"one-{vm_id}-0" for vm_id in (1, 2, 3, 4)]}
     after = empty | {"bridges": ["br"], "held": [["one-3-0", "10.0.0.3"]], "unfit": ["one-4-0"]}
     update_code = (
-        f"from b2ct.node.programs.jail import gate\ngate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
+        f"from b2ct.shared.node.programs.jail import gate\n"
+        f"gate.LIBVIRT_RUN_DIR = {str(tmp_path)!r}\n"
         f"for wish in {[before, after, after]}: gate.update(wish, [])"
     )
     commands = '"$0" -c "$1"; nft list set bridge b2ct_jail free'

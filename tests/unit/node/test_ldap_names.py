@@ -10,8 +10,8 @@ from xml.sax.saxutils import escape
 
 import pytest
 
-from b2ct.node.client import Client
-from b2ct.node.programs import ldap_login
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.programs import ldap_login
 from b2ct.verify.checks import test_identity as checks
 from tests.support.ansible.templates import evaluate, load
 from tests.support.doubles.oned import Oned

@@ -20,13 +20,13 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.inventory.secrets import check_required_secret
-from b2ct.node import client, packing
-from b2ct.node.bans import BanManager
-from b2ct.node.hypervisors import HostError
-from b2ct.node.ownership import NOTES_KEY
-from b2ct.node.programs import machine_secrets, machine_secrets_hypervisor
-from b2ct.node.programs.machine_secrets import SecretDistributor, tar_archive
-from b2ct.node.vms import ACTIVE
+from b2ct.shared.node import client, packing
+from b2ct.shared.node.bans import BanManager
+from b2ct.shared.node.hypervisors import HostError
+from b2ct.shared.node.ownership import NOTES_KEY
+from b2ct.shared.node.programs import machine_secrets, machine_secrets_hypervisor
+from b2ct.shared.node.programs.machine_secrets import SecretDistributor, tar_archive
+from b2ct.shared.node.vms import ACTIVE
 from tests.support.ansible import role_settings
 from tests.support.debs import unpack_with_dependencies
 from tests.support.opennebula.client import Client

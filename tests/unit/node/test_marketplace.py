@@ -17,12 +17,12 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node import appliances
-from b2ct.node.client import Client, RefusedError
-from b2ct.node.programs import marketplace
-from b2ct.node.programs.guard.values import RejectionError
-from b2ct.node.programs.storage_step.market import _commit_disk
 from b2ct.opennebula.endorse import Endorsement, endorse
+from b2ct.shared.node import appliances
+from b2ct.shared.node.client import Client, RefusedError
+from b2ct.shared.node.programs import marketplace
+from b2ct.shared.node.programs.guard.values import RejectionError
+from b2ct.shared.node.programs.storage_step.market import _commit_disk
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.media.desktops import qemu_img

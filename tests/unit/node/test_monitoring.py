@@ -18,11 +18,11 @@ import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.client import Client, TooLargeError
-from b2ct.node.programs import metrics, status
-from b2ct.node.programs.metrics import cloud, samples, system
-from b2ct.node.programs.status.layout import NODE_COLUMNS
-from b2ct.node.user_text import read_xml
+from b2ct.shared.node.client import Client, TooLargeError
+from b2ct.shared.node.programs import metrics, status
+from b2ct.shared.node.programs.metrics import cloud, samples, system
+from b2ct.shared.node.programs.status.layout import NODE_COLUMNS
+from b2ct.shared.node.user_text import read_xml
 from tests.support.ansible.templates import evaluate, load
 from tests.support.node.monitoring import _metrics_settings
 from tests.support.node.node_programs import install_program

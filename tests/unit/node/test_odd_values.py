@@ -11,13 +11,13 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.node.requirements import compile_requirement
-from b2ct.node.user_text import amount_of, number_of, read_xml
-from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.desktop import exporting
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.placement import Consents, plan_migrations
 from b2ct.opennebula.vms.state import VmState, count_vms, read_cloud
+from b2ct.shared.node.requirements import compile_requirement
+from b2ct.shared.node.user_text import amount_of, number_of, read_xml
+from b2ct.shared.node.vm_groups import Affinities
 
 pytestmark = pytest.mark.integration
 

@@ -19,19 +19,19 @@ import pytest
 from botocore.retries.standard import ExponentialBackoff
 from botocore.stub import ANY, Stubber
 
-from b2ct.node import slurm
-from b2ct.node.client import OneError
-from b2ct.node.programs import batch, overflow
-from b2ct.node.programs.ec2 import account
-from b2ct.node.programs.ec2.account import Ec2Error
-from b2ct.node.programs.ec2.catalogue import image_id
-from b2ct.node.programs.overflow import ledger, scaler
-from b2ct.node.programs.overflow.cloud import VM_RUNNING, ListedVm
-from b2ct.node.programs.overflow.opennebula import OpenNebula
-from b2ct.node.programs.overflow.tunnel import Tunnel
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import ACTIVE, HOLD, Vm
 from b2ct.opennebula.workers import send_image
+from b2ct.shared.node import slurm
+from b2ct.shared.node.client import OneError
+from b2ct.shared.node.programs import batch, overflow
+from b2ct.shared.node.programs.ec2 import account
+from b2ct.shared.node.programs.ec2.account import Ec2Error
+from b2ct.shared.node.programs.ec2.catalogue import image_id
+from b2ct.shared.node.programs.overflow import ledger, scaler
+from b2ct.shared.node.programs.overflow.cloud import VM_RUNNING, ListedVm
+from b2ct.shared.node.programs.overflow.opennebula import OpenNebula
+from b2ct.shared.node.programs.overflow.tunnel import Tunnel
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import ACTIVE, HOLD, Vm
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned import Fault
 from tests.support.node.ec2_gateway import PASSWORD, SECRETS, Ec2Site

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.node.packing import script
+from b2ct.shared.node.packing import script
 from b2ct.verify.checks import test_hardware
 
 PROGRAM = script("passthrough")

@@ -16,7 +16,7 @@ import pytest
 from b2ct.derived.lvs_resolved import FIRST_MARK
 from b2ct.inventory.virtual_networks import anti_spoofing_attributes
 from b2ct.model.opennebula.cloud import CloudNetwork, CloudRange
-from b2ct.node.programs.port_filter.rules import MARK_BITS
+from b2ct.shared.node.programs.port_filter.rules import MARK_BITS
 from tests.support.network.port_filter import (
     HOST,
     IPV4,

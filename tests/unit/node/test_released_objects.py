@@ -9,9 +9,9 @@ from __future__ import annotations
 import base64
 import json
 
-from b2ct.node.bans import BanManager, Bans
-from b2ct.node.client import OneError
-from b2ct.node.programs.ec2 import account, launch
+from b2ct.shared.node.bans import BanManager, Bans
+from b2ct.shared.node.client import OneError
+from b2ct.shared.node.programs.ec2 import account, launch
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import ban_lists, ec2_images, quarantine
 from tests.support.node import ec2_gateway as ec2

@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from b2ct.model.opennebula.lines import LINES
-from b2ct.node import packing
-from b2ct.node.client import OneError
-from b2ct.node.programs import follow_database, kept_config, restart, transfers
+from b2ct.shared.node import packing
+from b2ct.shared.node.client import OneError
+from b2ct.shared.node.programs import follow_database, kept_config, restart, transfers
 
 ROLES = Path(__file__).parents[3] / "roles"
 FAKE_COMMAND = """#!/bin/sh

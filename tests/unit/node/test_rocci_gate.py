@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import pytest
 import requests
 
-from b2ct.node.client import Client
-from b2ct.node.programs import rocci_gate
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.programs import rocci_gate
 from b2ct.verify.checks import test_rocci as checks
 from tests.support.ansible.templates import evaluate, load
 from tests.support.debs import unpack

@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from b2ct.node.storage_drivers import disks_left_behind
-from b2ct.node.user_text import read_xml
-from b2ct.node.vms import DONE, Vm
+from b2ct.shared.node.storage_drivers import disks_left_behind
+from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.node.vms import DONE, Vm
 from tests.storage.lvm_double import EXTENT_BYTES
 from tests.support.node.storage_site import StorageSite
 from tests.support.opennebula.fixtures import cloud

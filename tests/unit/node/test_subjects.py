@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from hypothesis import given
 from hypothesis import strategies as st
 
-from b2ct.node.subjects import read_subject
+from b2ct.shared.node.subjects import read_subject
 from tests.support.pki import days_from_now
 
 SUBJECT_PARTS = (

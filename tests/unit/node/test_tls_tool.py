@@ -24,8 +24,8 @@ import trustme
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.node.packing import script
-from b2ct.node.programs.tls import renewal
+from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.tls import renewal
 from tests.support.ansible import role_settings
 from tests.support.sites.site_texts import BASE
 from tests.support.waiting import LONG_TIMEOUT_S, until

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node import client
-from b2ct.node.pools import RECORD_TYPE, read_pools
-from b2ct.node.user_text import read_xml, text_of
+from b2ct.shared.node import client
+from b2ct.shared.node.pools import RECORD_TYPE, read_pools
+from b2ct.shared.node.user_text import read_xml, text_of
 from tests.support.doubles.oned.attributes import cdata
 from tests.support.node.odd_values import corrupt_info_xml
 from tests.support.opennebula.fixtures import ModuleCloud, cloud

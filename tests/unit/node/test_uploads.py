@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.node.programs.uploads import ABANDONED_AFTER_S, TMPDIR_LINK
+from b2ct.shared.node.programs.uploads import ABANDONED_AFTER_S, TMPDIR_LINK
 from tests.support.doubles.oned import Oned
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.opennebula.client import Client

@@ -8,13 +8,13 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.node.client import Client
-from b2ct.node.pools import read_pool
-from b2ct.node.programs.storage_step import formats
-from b2ct.node.programs.storage_step.hosts import StepError
-from b2ct.node.programs.storage_step.step import Step
 from b2ct.opennebula.dependent_images import StoredImage, find_dependent, users_files
 from b2ct.remote.hosts import CommandResult
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.pools import read_pool
+from b2ct.shared.node.programs.storage_step import formats
+from b2ct.shared.node.programs.storage_step.hosts import StepError
+from b2ct.shared.node.programs.storage_step.step import Step
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture
 
 

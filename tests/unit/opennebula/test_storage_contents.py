@@ -7,12 +7,12 @@ import sys
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.node.client import Client
-from b2ct.node.pools import read_pool
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.shared_datastores import DATASTORES_SCRIPT
 from b2ct.opennebula.storage_contents import SharedStorage, StorageContents
 from b2ct.remote.hosts import CommandResult
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.pools import read_pool
 from b2ct.verify.checks import test_storage_contents as checks
 from tests.support.doubles.oned.stage import OnedStage
 from tests.support.opennebula.fixtures import cloud  # noqa: F401 - a fixture

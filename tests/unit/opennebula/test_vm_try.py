@@ -22,9 +22,9 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.errors import B2ctError
-from b2ct.node import packing
 from b2ct.opennebula.trial.report import VmReport
 from b2ct.opennebula.trial.vm import STEPS, try_vm
+from b2ct.shared.node import packing
 from b2ct.system.ssh_keys import new_key
 from tests.support.doubles.oned import Fault, VmBehaviour
 from tests.support.doubles.oned import attributes as attrs

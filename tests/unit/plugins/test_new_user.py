@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.node.client import Client, RefusedError
-from b2ct.node.vms import RUNNING, read_vm
+from b2ct.shared.node.client import Client, RefusedError
+from b2ct.shared.node.vms import RUNNING, read_vm
 from tests.support.opennebula.deployed import deploy, password_of, role_variables_of
 from tests.support.opennebula.either_cloud import cloud
 from tests.support.opennebula.fixtures import make_oned

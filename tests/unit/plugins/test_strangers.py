@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.programs.trial_frontend import TrialVm
+from b2ct.shared.node.programs.trial_frontend import TrialVm
 from tests.support.opennebula.fixtures import ModuleCloud, cloud
 from tests.support.opennebula.recorded_site import RecordedSite
 

@@ -18,7 +18,7 @@ import testinfra
 
 from b2ct.model import ports
 from b2ct.model.opennebula.lines import LINES
-from b2ct.node import upload_folder
+from b2ct.shared.node import upload_folder
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.debs import unpack
 from tests.support.opennebula.front import (

@@ -15,8 +15,8 @@ import pytest
 
 from b2ct.inventory.roles.opennebula import ports
 from b2ct.load import load_site
-from b2ct.node.programs.guard.port_probe import is_reachable
-from b2ct.node.serveradmin import FILTER_ENDPOINT, RESTORE_ENDPOINT
+from b2ct.shared.node.programs.guard.port_probe import is_reachable
+from b2ct.shared.node.serveradmin import FILTER_ENDPOINT, RESTORE_ENDPOINT
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.ansible.templates import evaluate
 from tests.support.sites.cloud_sites import write_site

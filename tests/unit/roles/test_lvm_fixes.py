@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.programs.storage_step.step import Step
+from b2ct.shared.node.programs.storage_step.step import Step
 
 MOCK_DRIVERS = Path(__file__).parents[2] / "support/doubles/lvm_drivers"
 ROLE_FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"

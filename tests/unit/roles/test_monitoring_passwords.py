@@ -21,7 +21,7 @@ from typing import Any
 import bcrypt
 import pytest
 
-from b2ct.node.programs import status
+from b2ct.shared.node.programs import status
 
 ROOT = Path(__file__).parents[3]
 TEMPLATES = ROOT / "roles/monitoring/templates/etc"

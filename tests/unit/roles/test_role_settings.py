@@ -13,9 +13,9 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 from ansible.template import Templar
 
 from b2ct.load import VaultOptions
-from b2ct.node import rounds
-from b2ct.node.programs import fence, jail, machine_secrets
 from b2ct.remote.fleet import select_hosts
+from b2ct.shared.node import rounds
+from b2ct.shared.node.programs import fence, jail, machine_secrets
 from tests.support.ansible import role_settings
 from tests.support.ansible.role_settings import ROLES, WRITERS
 from tests.support.ansible.templates import trusted

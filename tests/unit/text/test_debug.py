@@ -13,11 +13,11 @@ import pytest
 
 from b2ct.downloads.download import Client, Retries
 from b2ct.errors import B2ctError
-from b2ct.node.packing import inline
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import RefusedError, open_oned
 from b2ct.remote.connection import CommandTimeoutError, Connection, NodeBackend, SessionBackend
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.packing import inline
 from b2ct.text import debug
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, ROOT, SECRET
 from tests.support.doubles.oned import Oned

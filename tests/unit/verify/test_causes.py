@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.node import rounds
-from b2ct.node.causes import Cause, Problem
-from b2ct.node.client import OneError
+from b2ct.shared.node import rounds
+from b2ct.shared.node.causes import Cause, Problem
+from b2ct.shared.node.client import OneError
 from b2ct.verify import Check, Outcome, companions, gate, tunnels
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
 from b2ct.verify.checks import test_monitoring, test_system

@@ -13,9 +13,9 @@ from types import SimpleNamespace
 import pytest
 import trustme
 
-from b2ct.node.client import Client, RefusedError
-from b2ct.node.packing import inline
-from b2ct.node.temporary_user import temporary_user
+from b2ct.shared.node.client import Client, RefusedError
+from b2ct.shared.node.packing import inline
+from b2ct.shared.node.temporary_user import temporary_user
 from b2ct.verify.checks import test_rocci
 from tests.containers.places import SCENARIOS
 from tests.support.doubles.oned import Oned

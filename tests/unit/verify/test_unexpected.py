@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from b2ct.node.causes import Cause
+from b2ct.shared.node.causes import Cause
 from b2ct.verify.checks import test_base as base_checks
 from b2ct.verify.checks import test_opennebula_frontend as frontend_checks
 from b2ct.verify.failure import CheckError

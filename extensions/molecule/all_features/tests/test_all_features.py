@@ -13,7 +13,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from unittest import mock
 
-from b2ct.node.rounds import FRONTEND_SERVICES
+from b2ct.shared.node.rounds import FRONTEND_SERVICES
 from tests.containers.grid import Submitter, trust
 from tests.occi.system import add_rocci
 from tests.opennebula import first_site, reader, small_guest

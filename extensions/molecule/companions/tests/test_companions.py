@@ -2,7 +2,7 @@
 
 import pytest
 
-from b2ct.node.rounds import FRONTEND_SERVICES
+from b2ct.shared.node.rounds import FRONTEND_SERVICES
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.support.waiting import until
 

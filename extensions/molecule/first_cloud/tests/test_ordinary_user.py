@@ -20,8 +20,8 @@ import pytest
 import requests
 import yaml
 
-from b2ct.node.client import DEFAULT_ENDPOINT
-from b2ct.node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
+from b2ct.shared.node.client import DEFAULT_ENDPOINT
+from b2ct.shared.node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
 from tests.opennebula.first_site import FOLDER, FRONTEND_IP, SITE, oneadmin, run, run_unchecked
 from tests.support.browser import Browser, chromium
 from tests.support.waiting import until

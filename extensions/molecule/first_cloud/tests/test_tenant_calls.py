@@ -8,7 +8,7 @@ import json
 import pytest
 import requests
 
-from b2ct.node.client import RefusedError
+from b2ct.shared.node.client import RefusedError
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FOLDER, FRONTEND_IP, run_on, run_unchecked
 from tests.opennebula.tenant import GUARD_REFUSAL, MARKER, MARKER_FILE, Tenant, unique

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.client import RefusedError
-from b2ct.node.vms import MINE, POWEROFF
+from b2ct.shared.node.client import RefusedError
+from b2ct.shared.node.vms import MINE, POWEROFF
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FOLDER, FRONTEND_IP, run, run_on
 from tests.opennebula.tenant import (

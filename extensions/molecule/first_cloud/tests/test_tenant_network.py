@@ -11,7 +11,7 @@ from functools import partial
 
 import pytest
 
-from b2ct.node.vms import POWEROFF
+from b2ct.shared.node.vms import POWEROFF
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FRONTEND_IP, run, run_on
 from tests.opennebula.node_ports import PORTS_FOR_VMS, reached_ports

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.node.client import Client
-from b2ct.node.vms import read_vms
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.vms import read_vms
 from tests.containers.grid import GridJobs, Submitter, on, trust
 from tests.support.waiting import until
 

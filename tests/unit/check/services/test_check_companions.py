@@ -11,8 +11,8 @@ from b2ct.inventory import inventory
 from b2ct.lab.outside import remove_outside_servers
 from b2ct.load import load_site
 from b2ct.model.service import Secret
-from b2ct.node import rounds
-from b2ct.node.programs.metrics import system
+from b2ct.shared.node import rounds
+from b2ct.shared.node.programs.metrics import system
 from tests.support.doubles.remote_clouds import SITE
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
 

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.node.mail import Mailer
 from b2ct.opennebula.idle import IdleReport
+from b2ct.shared.node.mail import Mailer
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned.lifecycle import VmBehaviour
@@ -197,7 +197,7 @@ def test_oversized_vm_or_user_is_reported_and_skipped(site, monkeypatch, capsys,
     """
     site.add_vm()
     site.call("one.vm.chown", site.add_vm(), site.user("theo"), -1)
-    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", 50000)
+    monkeypatch.setattr("b2ct.shared.node.client._MAX_REPLY_BYTES", 50000)
     site.call(f"one.{kind}.update", 0 if kind == "vm" else site.phys, f"A={'x' * 50000}", 1)
     site.run(25.1)
     assert site.run(25) == RUNNING + UNDEPLOYED

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import trustme
 
-from b2ct.node.mail import TLS_PORT
 from b2ct.opennebula.idle import IdleReport
+from b2ct.shared.node.mail import TLS_PORT
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned.lifecycle import VmBehaviour
 from tests.support.node.idle import GIB, PROTECTING_CALLS
@@ -200,7 +200,7 @@ def test_smtp_password_is_sent_only_over_tls_to_a_trusted_server(site, tmp_path,
 def test_smtp_port_465_always_uses_implicit_tls(site, tmp_path, monkeypatch, tls):
     """The test server's port takes the place of 465. Its CA is untrusted at first."""
     assert TLS_PORT == 465
-    monkeypatch.setattr("b2ct.node.mail.TLS_PORT", site.smtp.server_address[1])
+    monkeypatch.setattr("b2ct.shared.node.mail.TLS_PORT", site.smtp.server_address[1])
     site.settings["mail"] |= {"tls": tls, "user": "b2ct"}
     site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
     site.smtp.tls_at_once = True

@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from b2ct.node.programs import apel
+from b2ct.shared.node.programs import apel
 from tests.support.ansible import role_settings
 from tests.support.doubles.oned.year import (
     DAY,

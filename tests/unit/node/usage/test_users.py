@@ -7,8 +7,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.node.client import Client
-from b2ct.node.programs import apel, usage
+from b2ct.shared.node.client import Client
+from b2ct.shared.node.programs import apel, usage
 from tests.support.doubles.oned import Fault, Oned
 from tests.support.doubles.oned import attributes as attrs
 from tests.support.doubles.oned.accounting import monitor
@@ -53,7 +53,7 @@ class UsageCloud:
 @pytest.fixture
 def cloud(store, tmp_path, monkeypatch):
     (tmp_path / "auth").write_text("oneadmin:correct-horse")
-    monkeypatch.setattr("b2ct.node.client._MAX_REPLY_BYTES", REPLY_LIMIT_BYTES)
+    monkeypatch.setattr("b2ct.shared.node.client._MAX_REPLY_BYTES", REPLY_LIMIT_BYTES)
     with Oned(tmp_path / "auth") as oned:
         yield UsageCloud(oned, store)
 
