@@ -27,6 +27,7 @@ from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.own_playbooks import WATCH_ENV_VAR
 from b2ct.remote.fleet import ssh_setting
 from b2ct.remote.hosts import MAX_CONNECTIONS
+from b2ct.remote.own_collection import collections_environment
 from b2ct.shared.node.programs.transfers import WAITING
 from b2ct.system.process import tied
 from b2ct.system.workstation import ansible_locale
@@ -262,7 +263,7 @@ def _build_environment(events_fd: int, options: PlaybookOptions) -> Mapping[str,
         WATCH_ENV_VAR: str(options.inventory.parent) if options.watch else "",
     }
     env.pop("ANSIBLE_FORCE_COLOR", None)
-    env |= ansible_locale() | _jinja_plugin_paths()
+    env |= ansible_locale() | _jinja_plugin_paths() | collections_environment()
     for setting, variable, value in (
         ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(options.forks)),
         ("DEFAULT_GATHERING", "ANSIBLE_GATHERING", "smart"),

@@ -15,7 +15,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
-from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -703,20 +702,17 @@ class _RoleProfile:
 def _role_profile(role: str) -> _RoleProfile:
     """Return what a role depends on, from its meta/b2ct.yml and those of its included roles.
 
-    The profile is empty, so that the role always runs, if one of these files is missing or Ansible
-    uses another copy of the collection. ``OWN_ROLE`` stands for the site's custom playbooks. A step
-    is a task file that can run by itself.
+    The profile is empty, so that the role always runs, if one of these files is missing.
+    ``OWN_ROLE`` stands for the site's custom playbooks. A step is a task file that can run by
+    itself.
     """
     if role == OWN_ROLE:  # custom playbooks may use any role of b2ct
-        all_roles_hash = (
-            "" if _is_collection_shadowed() else _folder_digest(collection_folder("roles"))
-        )
-        return _RoleProfile(all_roles_hash, together=True, others=_ALL)
+        return _RoleProfile(_folder_digest(collection_folder("roles")), together=True, others=_ALL)
     roles = [role]
     host_modes = set()
     for name in roles:  # the list grows as included roles are found
         declared = role_declaration(name)
-        if declared is None or _is_collection_shadowed():
+        if declared is None:
             return _RoleProfile()
         host_modes.add(declared.hosts)
         roles += [included for included in declared.includes if included not in roles]
@@ -742,12 +738,7 @@ def _role_profile(role: str) -> _RoleProfile:
 
 
 def _role_features() -> dict[StageRole, Feature]:
-    """Return the optional feature of each role that declares one.
-
-    Return none if another copy of the collection is in use, because its roles may do more.
-    """
-    if _is_collection_shadowed():
-        return {}
+    """Return the optional feature of each role that declares one."""
     declarations = {
         role: role_declaration(role.name) for stage in STAGES for role in stage_roles(stage)
     }
@@ -756,12 +747,6 @@ def _role_features() -> dict[StageRole, Feature]:
         for role, role_meta in declarations.items()
         if role_meta and role_meta.feature
     }
-
-
-def _is_collection_shadowed() -> bool:
-    """Return whether Ansible finds another copy of the collection first, as in ~/.ansible."""
-    first_path = next(iter(import_module("ansible_collections.b2ct.cloud").__path__))
-    return Path(first_path, "plugins").resolve() != collection_folder("plugins").resolve()
 
 
 @cache

@@ -44,5 +44,7 @@ if __name__ == "__main__":
         collection_dirs = [
             str(collection_folder(name)) for name in ("meta", "playbooks", "plugins", "roles")
         ]
+        # b2ct has put a link to its collection first on Ansible's path.
+        collection_dirs.append(import_module("ansible.constants").COLLECTIONS_PATHS[0])
         own_playbooks.report_outside_reads(site_dir, [sys.argv[1], *collection_dirs])
     playbook_cli.main(["ansible-playbook", *sys.argv[2:]])

@@ -23,6 +23,7 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.remote.connection import Connection
+from b2ct.remote.own_collection import own_collection_path
 from b2ct.text import debug
 from b2ct.text.suggest import did_you_mean
 
@@ -199,7 +200,7 @@ def _set_up_ansible() -> None:
     os.environ.setdefault("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
     from ansible.plugins.loader import init_plugin_loader
 
-    init_plugin_loader()
+    init_plugin_loader([own_collection_path()])
 
 
 def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any], ...]:

@@ -130,7 +130,7 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
     monkeypatch.setattr(receipts, "WATCHED_DIRS", (str(tmp_path / "scratch"),))
-    for module in ("deploy.receipts", "collection.roles", "collection.stages"):
+    for module in ("deploy.receipts", "declarations.roles", "declarations.stages"):
         monkeypatch.setattr(
             f"b2ct.{module}.collection_folder",
             lambda name: tmp_path / name if (tmp_path / name).is_dir() else collection_folder(name),

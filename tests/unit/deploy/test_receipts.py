@@ -9,7 +9,6 @@ import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
-from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -571,10 +570,8 @@ def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
     copy = tmp_path / "collection"
     for name in ("playbooks", "plugins", "roles"):
         shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for module in ("deploy.receipts", "collection.roles"):
+    for module in ("deploy.receipts", "declarations.roles"):
         monkeypatch.setattr(f"b2ct.{module}.collection_folder", copy.joinpath)
-    fake_package = SimpleNamespace(__path__=[str(copy)])
-    monkeypatch.setattr("b2ct.deploy.receipts.import_module", lambda _: fake_package)
     clear_role_caches()
     yield copy
     clear_role_caches()
@@ -610,21 +607,6 @@ def test_role_without_meta_b2ct_yml_always_runs(
     due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
     assert hosts_by_role(due)["opennebula/opennebula_node"] == "node1 node2 node3"
     assert "cache/squid" not in hosts_by_role(due)
-
-
-def test_all_roles_run_if_ansible_uses_other_copy_of_collection(
-    collection: Path,
-    fake_nodes: ReceiptHosts,
-    example_fleet: Fleet,
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """With the real ``import_module``, Ansible finds the original, while b2ct reads the copy."""
-    monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
-    deploy(fake_nodes, example_fleet)
-    receipts = Receipts(fake_nodes, example_fleet, b"key")
-    assert hosts_by_role(receipts.due(STAGES, nothing_fails)) == hosts_by_role(
-        receipts.all_roles(STAGES)
-    )
 
 
 def test_a_role_that_reads_the_groups_runs_when_they_change(
