@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.changes.nodes import DeployedNodes
@@ -16,14 +16,15 @@ from b2ct.model.clusters.ceph import CONFIGURATION
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import parse_pools, pools_script
 from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.shared.node.client import OneError
 from b2ct.shared.node.lists import MAX_LISTED, numbered, short_list
 from b2ct.shared.node.network_drivers import NAT_BRIDGE
 from b2ct.shared.node.programs.deployed.rules import Edit
 from b2ct.shared.node.user_text import number_of, printable, text_of
+from b2ct.shared.node.vms import Vm
+from b2ct.shared.opennebula import datastore_changes, host_changes
+from b2ct.shared.opennebula.pools import Pools
 from b2ct.text.console import say
-
-if TYPE_CHECKING:
-    from b2ct.shared.opennebula.pools import Pools
 
 Variables = Mapping[str, Any]
 _DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
@@ -34,7 +35,6 @@ def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
 
     If oned cannot be queried, only print a note: the deployment may be needed to repair oned.
     """
-    from b2ct.shared.node.client import OneError
 
     control_nodes = nodes.site.with_role(Role.CONTROL)
     frontends = [
@@ -54,7 +54,6 @@ def unsafe_edits(nodes: DeployedNodes) -> list[Edit]:
 
 def _edits_on_frontend(nodes: DeployedNodes, name: str) -> Iterator[Edit]:
     """Query oned on the named front-end, and yield the edits that conflict with its objects."""
-    from b2ct.shared.opennebula.pools import Pools
 
     variables = nodes.targets[name].variables
     frontend = Frontend.of(name, variables)
@@ -95,7 +94,6 @@ def _host_edits(
     A host is cut off if it was a node, site.yml no longer has it, and it thereby loses its cluster,
     its NAT network or the resolution of its name.
     """
-    from b2ct.shared.opennebula import host_changes
 
     site = nodes.site
     etc_hosts = nodes.states[frontend].etc_hosts
@@ -245,8 +243,6 @@ def _address_range_edits(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
 def _datastore_edits(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
     """Yield edits of existing datastores that would strand their images or VMs."""
-    from b2ct.shared.node.vms import Vm
-    from b2ct.shared.opennebula import datastore_changes
 
     stores_by_name = {
         text_of(datastore, "NAME"): datastore for datastore in oned.pool("one.datastorepool.info")

@@ -5,29 +5,15 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts, open_hosts
-
-if TYPE_CHECKING:
-    from b2ct.shared.cluster_state import ClusterState
+from b2ct.shared.cluster_state import ClusterState, parse_crm_mon
 
 CRM_MON: Final = "crm_mon --one-shot --inactive --output-as=xml"
-
-
-def read_cluster(crm_mon_xml: str) -> ClusterState:
-    """Return the state of the cluster from the output of :data:`CRM_MON`.
-
-    :raises ValueError: the output does not describe a cluster.
-    """
-    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
-    # it.
-    from b2ct.shared.cluster_state import parse_crm_mon
-
-    return parse_crm_mon(crm_mon_xml)
 
 
 @dataclass(frozen=True)
@@ -52,7 +38,7 @@ class ClusterMembers(RemoteHosts):
                 continue
             result = self.run(name, CRM_MON)
             if result.code == 0:
-                return name, read_cluster(result.text)
+                return name, parse_crm_mon(result.text)
             reason = f"{name}: {result.reason}"
         raise B2ctError(
             f"no member of the cluster answers: {reason}",

@@ -8,18 +8,16 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from b2ct.clusters import sbd
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
+from b2ct.shared.cluster_state import ClusterState
 from b2ct.shared.node.user_text import printable
 from b2ct.text.suggest import did_you_mean
 from iso_builder.progress import Progress, silent
-
-if TYPE_CHECKING:
-    from b2ct.shared.cluster_state import ClusterState
 
 #: The error for a device that fails without giving a reason.
 _NOT_RUNNING_REASON: Final = (

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from b2ct.clusters.cluster import CRM_MON, read_cluster
+from b2ct.clusters.cluster import CRM_MON
 from b2ct.derived.pair import (
     HaPair,
     active_node_units,
@@ -24,6 +24,7 @@ from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import HaEngine
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import CommandResult, RemoteHosts, in_sections, open_hosts, parse_sections
+from b2ct.shared.cluster_state import parse_crm_mon
 
 #: The directory with the flag files of ``b2ct-ha-alone``, which exist while its settings apply.
 _ALONE_FOLDER: Final = "/run/b2ct-ha-alone"
@@ -227,7 +228,7 @@ def _parse_properties(block: str) -> dict[str, str]:
 def _pacemaker_peer_state(crm_mon_xml: str, peer: str) -> str:
     """Return the peer's state in crm_mon's output: ``active``, ``dead`` or ``unknown``."""
     try:
-        return "active" if peer in read_cluster(crm_mon_xml).online else "dead"
+        return "active" if peer in parse_crm_mon(crm_mon_xml).online else "dead"
     except ValueError:
         return "unknown"
 

@@ -13,6 +13,7 @@ from b2ct.clusters.cluster import ClusterMembers
 from b2ct.compat.aliases import with_old_keys
 from b2ct.model import San, SanDriver, Site, format_size
 from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
+from b2ct.shared.san import active_paths
 
 #: The shared storage counts as full from this percentage on.
 FULL_PERCENT: Final = 90
@@ -118,9 +119,6 @@ def _parse_member_status(san: San, name: str, result: CommandResult) -> MemberSt
     """Parse the output of :func:`_status_script` into a member's status."""
     if result.code != 0:
         return MemberStatus(name, error=result.reason)
-    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
-    # it.
-    from b2ct.shared.san import active_paths
 
     outputs = parse_sections(result.text)
     paths = {disk: active_paths(outputs.get(f"disk {disk}", "")) for disk in san.luns}

@@ -15,6 +15,9 @@ from typing import Final
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.model import Sbd, Site
 from b2ct.remote.hosts import SECTION_MARKER, CommandResult, in_sections, parse_sections
+from b2ct.shared.san import Lun, udev_links
+from b2ct.shared.sbd import read_header, read_slots
+from b2ct.shared.watchdog import SOFTDOG_IDENTITY, kernel_name
 
 _LIST_DEVICES_SCRIPT: Final = Path(__file__).with_name("sbd_devices.sh").read_text("utf-8")
 _STATUS_SCRIPT: Final = in_sections(
@@ -99,12 +102,6 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
     """
     if result.code != 0:
         return SbdStatus(name, error=result.reason)
-    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
-    # it.
-    from b2ct.shared.watchdog import (
-        SOFTDOG_IDENTITY,
-        kernel_name,
-    )
 
     outputs = parse_sections(result.text)
     open_watchdog = re.search(r"/(watchdog\d*)\s*$", outputs.get("held", ""))
@@ -132,7 +129,6 @@ def _parse_status(name: str, result: CommandResult) -> SbdStatus:
 
 def _parse_disk(device: str, output: str) -> SbdDisk:
     """Parse an SBD disk's header and slots; the timeouts are 0 if the header is unreadable."""
-    from b2ct.shared.sbd import read_header, read_slots
 
     header = read_header(output)
     if header is None:
@@ -157,9 +153,6 @@ def _check_daemon(_site: Site, member: SbdStatus) -> Iterator[str]:
 
 def _check_disks(site: Site, member: SbdStatus) -> Iterator[str]:
     """Yield problems with SBD's disks: not in use, unreadable, or with other timeouts."""
-    # Imported late: if the collection is imported before Ansible's loader, Ansible does not find
-    # it.
-    from b2ct.shared.san import Lun, udev_links
 
     devices = {disk.device.rpartition("/")[2] for disk in member.disks}
     for name, lun in _sbd_section(site).disks.items():

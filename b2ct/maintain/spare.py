@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from b2ct.clusters import pair
-from b2ct.clusters.cluster import CRM_MON, read_cluster
+from b2ct.clusters.cluster import CRM_MON
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.maintain.site import RunningSite, role_script_command
 from b2ct.model import DatabaseMode
+from b2ct.shared.cluster_state import parse_crm_mon
 
 
 def reasons_node_is_needed(running: RunningSite, name: str) -> list[str]:
@@ -32,7 +33,7 @@ def _pacemaker_blockers(running: RunningSite, name: str) -> Iterator[str]:
         return
     result = running.hosts.run(others[0], CRM_MON)
     try:
-        state = read_cluster("" if result.code else result.text)
+        state = parse_crm_mon("" if result.code else result.text)
     except ValueError:
         yield f"Pacemaker does not answer on {others[0]}"
         return

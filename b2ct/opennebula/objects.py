@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
+from b2ct.shared.node.client import OneError
 from b2ct.shared.node.packing import script
 from b2ct.shared.node.user_text import read_xml
+from b2ct.shared.opennebula.pools import Pools
 
 if TYPE_CHECKING:
     from b2ct.shared.opennebula.record import SiteComparison
@@ -33,8 +35,6 @@ def compare(pools: Element, variables: Mapping[str, Any]) -> SiteComparison:
 
     :raises B2ctError: a list is missing, or b2ct's record of the objects it created is damaged.
     """
-    from b2ct.shared.node.client import OneError
-    from b2ct.shared.opennebula.pools import Pools
     from b2ct.shared.opennebula.record import (
         OBJECT_LISTS,
         SiteComparison,

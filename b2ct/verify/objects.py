@@ -9,9 +9,9 @@ from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
 from b2ct.opennebula.objects import compare
+from b2ct.shared.opennebula.pools import Pools
 
 if TYPE_CHECKING:
-    from b2ct.shared.opennebula.pools import Pools
     from b2ct.shared.opennebula.record import SiteComparison
 
 #: The XML tag of the objects in each ``opennebula_objects_*`` list.
@@ -46,7 +46,6 @@ class CloudObjects:
     @cached_property
     def objects(self) -> Pools:
         """Oned's objects, by kind and ID."""
-        from b2ct.shared.opennebula.pools import Pools
 
         return Pools(self.pools)
 

@@ -19,7 +19,7 @@ from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.types import Model
-from plugins.module_utils.leftovers.services import SERVICES
+from b2ct.shared.leftovers.services import SERVICES
 from tests.containers.places import SCENARIOS
 from tests.containers.session import admin_public_key
 from tests.opennebula.all_features.settings import extend

@@ -5,12 +5,12 @@ import runpy
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
 from b2ct.check.opennebula import frontend, readers
 from b2ct.model.changes import CHANGE_POLICIES, ChangeClass, on_change
 from b2ct.schema import model_schema
 from b2ct.shared.node.programs.deployed.rules import PROCEDURES
+from b2ct.shared.opennebula import datastore_changes
 
 ROOT = Path(__file__).parents[2]
 PATTERNS = [pattern for patterns in CHANGE_POLICIES.values() for pattern in patterns]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import re
 import shutil
 import subprocess
 import sys
@@ -27,6 +26,7 @@ VIOLATIONS = [
     ("b2ct/model/clusters/san.py", "import b2ct.model.site", "No import cycles BROKEN"),
     ("b2ct/attic.py", "", "- b2ct.attic"),
     ("b2ct/deploy/run.py", "import click", "b2ct.deploy.run -> click"),
+    ("b2ct/data.py", "import ansible_collections", "b2ct.data -> ansible_collections"),
     ("iso_builder/pe.py", "from b2ct import errors", "iso_builder.pe -> b2ct.errors"),
     ("iso_builder/mbr.py", "import iso_builder.usb", "iso_builder.mbr -> iso_builder.usb"),
 ]
@@ -87,21 +87,4 @@ def test_only_cli_module_calls_exit() -> None:
                 and node.func.value.id in {"sys", "os"}
             ):
                 offenders.append(f"{path.relative_to(ROOT)}:{node.lineno}")
-    assert offenders == []
-
-
-def test_ansible_collections_is_never_imported_at_module_level() -> None:
-    """Importing it before Ansible's loader hides it from Ansible, so no site can be read.
-
-    The checks of ``b2ct verify`` are exempt: pytest imports them after the inventory is loaded.
-    """
-    collection_import = re.compile(r"ansible_collections")
-    offenders = [
-        f"{path.relative_to(ROOT)}:{node.lineno}"
-        for path in sorted((ROOT / "b2ct").rglob("*.py"))
-        if path.parent != ROOT / "b2ct/verify/checks"
-        for node in ast.parse(path.read_text()).body
-        if isinstance(node, ast.Import | ast.ImportFrom)
-        and collection_import.search(ast.unparse(node))
-    ]
     assert offenders == []

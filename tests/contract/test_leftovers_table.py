@@ -11,7 +11,7 @@ from b2ct.declarations.stages import read_plays
 from b2ct.inventory.groups import GROUP_NAMES
 from b2ct.leftovers.nodes import SENT_VARIABLES
 from b2ct.model.opennebula.lines import LINES
-from plugins.module_utils.leftovers.services import SERVICES
+from b2ct.shared.leftovers.services import SERVICES
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Roles that write no file of their own on a node, each with the role whose row covers it.

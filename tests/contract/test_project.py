@@ -105,14 +105,20 @@ def test_every_documented_make_target_exists() -> None:
                 assert f"\n{target}:" in makefile, f"{document.name}: make {target} does not exist"
 
 
-def test_sdist_has_node_package_at_both_of_its_paths() -> None:
+def library_files(folder: str) -> set[str]:
+    """Return the paths that the shared library's modules have in a folder of an archive."""
+    library = ROOT / "plugins/module_utils"
+    return {f"{folder}/{file.relative_to(library)}" for file in library.rglob("*.py")}
+
+
+def test_sdist_has_shared_library_at_both_of_its_paths() -> None:
     """b2ct/shared is a symlink, and Hatchling visits each folder only once."""
     sdist = pytest.importorskip("hatchling.builders.sdist")
     files = {
         included.distribution_path
         for included in sdist.SdistBuilder(str(ROOT)).recurse_included_files()
     }
-    assert {"b2ct/shared/node/packing.py", "plugins/module_utils/node/packing.py"} <= files
+    assert library_files("b2ct/shared") | library_files("plugins/module_utils") <= files
 
 
 @pytest.mark.slow
@@ -132,6 +138,8 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     assert "ansible_collections/b2ct/cloud/plugins/inventory/site.py" in names
     assert "ansible_collections/b2ct/cloud/playbooks/site.yml" in names
     assert "b2ct/verify/checks/test_system.py" in names
+    assert library_files("b2ct/shared") <= set(names)
+    assert library_files("ansible_collections/b2ct/cloud/plugins/module_utils") <= set(names)
     man_pages = {Path(name).name for name in names if "/data/share/man/man1/" in name}
     assert man_pages == {"b2ct.1", *(f"b2ct-{command}.1" for command in COMMANDS)}
     handbook = {name.partition("/data/share/doc/b2ct/")[2] for name in names}

@@ -14,7 +14,6 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import DeploymentRecord
 
 from b2ct.deploy import on_host
 from b2ct.downloads.store import Store
@@ -28,6 +27,7 @@ from b2ct.shared.node.programs.idle.notes import Note, NoteStore
 from b2ct.shared.node.programs.overflow import ledger
 from b2ct.shared.node.user_text import read_xml
 from b2ct.shared.node.vms import Vm
+from b2ct.shared.opennebula.record import DeploymentRecord
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans
 

@@ -12,7 +12,7 @@ from functools import partial
 
 import pytest
 
-from plugins.module_utils import cluster_state
+from b2ct.shared import cluster_state
 from tests.lab import runs
 from tests.lab.conftest import MakeLab
 from tests.lab.runs import READ_BOOT_ID, StorageLab, b2ct, changes_by_host, log_progress

@@ -15,16 +15,15 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import merge_settings
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
-    compose,
-    normalised,
-)
-
 from b2ct.derived import starts
 from b2ct.model import Site
 from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, OneError
 from b2ct.shared.node.vms import ALL, NOT_DONE, RUNNING, Vm
+from b2ct.shared.oned_conf import merge_settings
+from b2ct.shared.opennebula.template import (
+    compose,
+    normalised,
+)
 from tests.support.doubles.ssh_vms import find_or_unpack_sshd, passwd_with_sshd_user, sshd_command
 from tests.support.node.node_programs import install_program, oned_replacements
 from tests.support.waiting import until

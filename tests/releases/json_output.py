@@ -18,7 +18,6 @@ from typing import Any
 from unittest import mock
 
 import click
-from b2ct.node.programs.idle.policy import IdlePolicy
 from b2ct.support.archive import Bundle
 from b2ct.vendor.manage import ListRow
 from b2ct.vendor.store import Record
@@ -61,6 +60,7 @@ from b2ct.opennebula.workers.software import SoftwareChecks
 from b2ct.raid.replace import Replacement
 from b2ct.remote.record import Entry
 from b2ct.remote.unreachable import SiteUnreachable
+from b2ct.shared.node.programs.idle.policy import IdlePolicy
 from b2ct.show import vpn
 from b2ct.text.console import ProgressPrinter
 from b2ct.verify import formats

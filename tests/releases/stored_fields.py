@@ -15,19 +15,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.node import Item
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
-    DeploymentRecord as ObjectRecord,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import IscsiLogin
 from b2ct.collection.roles import Declaration
-from b2ct.node import rounds
-from b2ct.node.capacity import VmResources
-from b2ct.node.programs import trial_frontend, usage
-from b2ct.node.programs.deployed.rules import Edit
-from b2ct.node.programs.ec2.gateway import ACTIONS
-from b2ct.node.programs.jail import record as quarantine
-from b2ct.node.programs.overflow import ledger
 from b2ct.support.gather import Gathered
 from b2ct.vendor.catalogue import FileEntry, NetbootEntry
 from b2ct.vendor.download import _ResumeInfo
@@ -47,6 +35,18 @@ from b2ct.maintain.backups.saved import BackupMetadata, StoredBackup, marker_tag
 from b2ct.maintain.updates.upgrade_steps import Fact, UpgradePlan
 from b2ct.media.manifest import Manifest as MediaManifest
 from b2ct.remote.record import Entry
+from b2ct.shared.leftovers.node import Item
+from b2ct.shared.node import rounds
+from b2ct.shared.node.capacity import VmResources
+from b2ct.shared.node.programs import trial_frontend, usage
+from b2ct.shared.node.programs.deployed.rules import Edit
+from b2ct.shared.node.programs.ec2.gateway import ACTIONS
+from b2ct.shared.node.programs.jail import record as quarantine
+from b2ct.shared.node.programs.overflow import ledger
+from b2ct.shared.opennebula.record import (
+    DeploymentRecord as ObjectRecord,
+)
+from b2ct.shared.san_iscsi import IscsiLogin
 from b2ct.system.process import Process
 from tests.releases.examples import ANY_TEXT, example, pin_text
 

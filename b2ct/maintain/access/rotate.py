@@ -14,7 +14,7 @@ from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.clusters import pair
-from b2ct.clusters.cluster import CRM_MON, read_cluster
+from b2ct.clusters.cluster import CRM_MON
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
@@ -23,6 +23,7 @@ from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine
 from b2ct.remote.record import Job
+from b2ct.shared.cluster_state import parse_crm_mon
 
 #: Holds each role's pending new key, in a file that the role checks for.
 _NEXT_KEY_FOLDER: Final = "/var/lib/b2ct/next-key"
@@ -189,7 +190,7 @@ def cluster_problems(running: RunningSite, members: Sequence[str], queried_node:
     result = running.hosts.run(queried_node, CRM_MON)
     if result.code != 0:
         return [f"Pacemaker does not answer on {queried_node}"]
-    state = read_cluster(result.text)
+    state = parse_crm_mon(result.text)
     extra_members = [name for name in state.online if name not in members]
     return [*state.missing({}, members), *(f"{name} is a further member" for name in extra_members)]
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from b2ct.clusters.cluster import CRM_MON, read_cluster
+from b2ct.clusters.cluster import CRM_MON
 from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
 from b2ct.leftovers import nodes as node_leftovers
@@ -34,6 +34,7 @@ from b2ct.remote import liveness
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.remote.record import Job
+from b2ct.shared.cluster_state import parse_crm_mon
 from b2ct.text.suggest import did_you_mean
 from iso_builder.atomic import write_if_unchanged
 
@@ -212,7 +213,7 @@ class _NodeRemoval:
             if members:
                 work.obstacles.append("Pacemaker answers on no other member")
             return
-        state = read_cluster(result.text)
+        state = parse_crm_mon(result.text)
         may_be_member = (
             name in self.running.site.cluster_nodes if self._is_in_site_yml else bool(self.aliases)
         )

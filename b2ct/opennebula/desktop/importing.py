@@ -22,6 +22,7 @@ from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.shared.node.ownership import Ownership
 from b2ct.shared.node.storage_drivers import BLOCK_ONLY_DRIVERS, system_requirement
 from b2ct.shared.node.user_text import number_of, printable, text_of
+from b2ct.shared.opennebula.template import compose, normalised
 
 _DEFAULT_HARDWARE: Final = Hardware(cpus=2, memory=4096, local_time=False)
 #: The names that oned accepts. The length limit leaves space for the suffixes of the images.
@@ -227,9 +228,5 @@ def _create_template(
 
 def _template_text(attributes: Mapping[str, Any]) -> str:
     """Return the attributes in OpenNebula's template syntax."""
-    from b2ct.shared.opennebula.template import (
-        compose,
-        normalised,
-    )
 
     return compose(normalised(attributes))

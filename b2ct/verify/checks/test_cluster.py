@@ -11,8 +11,8 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.clusters import fencing
-from b2ct.clusters.cluster import CRM_MON, ClusterMembers, read_cluster
-from b2ct.shared.cluster_state import ClusterState
+from b2ct.clusters.cluster import CRM_MON, ClusterMembers
+from b2ct.shared.cluster_state import ClusterState, parse_crm_mon
 from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)
@@ -27,7 +27,7 @@ def state(host: Host) -> ClusterState:
     """Return the cluster state that crm_mon reports on this member."""
     result = host.run(CRM_MON)
     assert result.rc == 0, f"the cluster does not answer: {result.stderr.strip() or result.stdout}"
-    return read_cluster(result.stdout)
+    return parse_crm_mon(result.stdout)
 
 
 @pytest.fixture(scope="module")

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import SanError, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import SharedVolume, group_steps
+
+from b2ct.shared.san import SanError, run
+from b2ct.shared.san_volume import SharedVolume, group_steps
 
 #: An lvm.conf that uses no udev, and no disks but the test's own.
 LVM_CONF = """\

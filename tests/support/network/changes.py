@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
+
+from b2ct.model import Family
+from b2ct.shared.network_files import (
     NETWORKD,
     NETWORKMANAGER,
 )
-
-from b2ct.model import Family
 from tests.support.network.role_files import files_of_layout
 
 BACKENDS = {Family.EL: NETWORKMANAGER, Family.DEBIAN: NETWORKD}

@@ -12,11 +12,11 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import OBJECT_LISTS
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.opennebula.objects import parse_pools, pools_script
+from b2ct.shared.opennebula.record import OBJECT_LISTS
 from b2ct.verify.checks import test_opennebula_objects as checks
 
 KINDS = (

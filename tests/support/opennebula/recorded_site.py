@@ -6,19 +6,18 @@ from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client, OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
-    RECORD_TYPE,
-    Pools,
-    read_pools,
-)
-
 from b2ct.leftovers import cloud as cloud_leftovers
 from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.load import load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.shared.node.client import Client, OneError
+from b2ct.shared.opennebula.pools import (
+    RECORD_TYPE,
+    Pools,
+    read_pools,
+)
 from tests.support.opennebula.deployed import (
     deploy,
     password_of,

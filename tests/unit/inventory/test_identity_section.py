@@ -9,7 +9,7 @@ import pytest
 from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.load import load_site, read_site
-from plugins.module_utils.oned_conf import replace_settings
+from b2ct.shared.oned_conf import replace_settings
 from tests.support.doubles.oned import Oned
 from tests.support.opennebula.fixtures import ModuleCloud, cloud
 from tests.support.opennebula.front import ROOT

@@ -19,7 +19,7 @@ from b2ct.leftovers.model import Leftover
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult
-from plugins.module_utils.cib import merged
+from b2ct.shared.cib import merged
 from tests.support.clusters.scheduler import CIB, ONLINE_MEMBER, STARTED_RESOURCE, simulate  # noqa: F401 - a fixture
 from tests.support.deploy.fixtures import ROOT
 from tests.support.deploy.folder_node import Node

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 import trustme
 import yaml
-from ansible_collections.b2ct.cloud.plugins.module_utils import package_access
 
 from b2ct.derived.sources import proxy_for
 from b2ct.errors import B2ctError
@@ -21,6 +20,7 @@ from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.nodes.proxy import matches_destination
 from b2ct.render import NoHashes, render_node
+from b2ct.shared import package_access
 from tests.support.sites.proxy import CA, PEM, load_with_ca, site_text_with
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
 

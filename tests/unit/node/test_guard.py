@@ -21,8 +21,8 @@ from b2ct.shared.node import serveradmin
 from b2ct.shared.node.client import Client as NodeClient
 from b2ct.shared.node.programs.guard import proof, token_exchange
 from b2ct.shared.node.programs.guard.tokens import Tokens
+from b2ct.shared.oned_conf import replace_settings
 from b2ct.verify.checks import test_opennebula_frontend as checks
-from plugins.module_utils.oned_conf import replace_settings
 from tests.support.doubles.oned import logins
 from tests.support.doubles.oned.methods import METHODS
 from tests.support.node.guard import ROOT, GuardedFrontend, front, unguarded

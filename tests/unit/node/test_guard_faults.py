@@ -21,7 +21,7 @@ from b2ct.shared.node.client import Client as NodeClient
 from b2ct.shared.node.programs.guard import templates
 from b2ct.shared.node.programs.guard.calls import Call, write_call
 from b2ct.shared.node.programs.guard.relay import MAX_CALL_BYTES
-from plugins.module_utils.opennebula.template import compose
+from b2ct.shared.opennebula.template import compose
 from tests.support.doubles.oned import Fault
 from tests.support.doubles.oned import attributes as of_oned
 from tests.support.node.allow_list import filtered_arguments

@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
 
 from b2ct.opennebula.objects import compare
 from b2ct.shared.node import client
 from b2ct.shared.node.pools import RECORD_TYPE, read_pools
 from b2ct.shared.node.user_text import read_xml, write_xml
 from b2ct.shared.node.vms import EPHEMERAL, read_vms
+from b2ct.shared.opennebula import lost
 from tests.support.doubles.oned import Fault
 from tests.support.opennebula.client import Client
 from tests.support.opennebula.fixtures import ModuleCloud, cloud

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
-    compose,
-    normalised,
-)
 
 from b2ct.derived.starts import CACHE_ATTRIBUTE
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model.opennebula.cloud import CloudDatastore
 from b2ct.opennebula import staging
+from b2ct.shared.opennebula.template import (
+    compose,
+    normalised,
+)
 from tests.support.doubles.ssh_vms import EXAMPLE, small_cloud
 
 SITE = load_site(EXAMPLE)

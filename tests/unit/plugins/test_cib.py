@@ -13,7 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration impo
     wait_for_resources,
 )
 
-from plugins.module_utils.cib import (
+from b2ct.shared.cib import (
     CibError,
     diff_text,
     is_equal,
@@ -21,7 +21,7 @@ from plugins.module_utils.cib import (
     primitive_names,
     stopped_primitives,
 )
-from plugins.module_utils.cluster_state import parse_crm_mon
+from b2ct.shared.cluster_state import parse_crm_mon
 
 CIB = """\
 <cib epoch="7"><configuration>

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plugins.module_utils.cib import merged
+from b2ct.shared.cib import merged
 from tests.support.clusters.fencing import bmc_devices, fencing
 from tests.support.clusters.scheduler import CIB, ONLINE_MEMBER, STARTED_RESOURCE, simulate
 

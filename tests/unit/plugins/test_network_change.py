@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
+
+from b2ct.model import Family
+from b2ct.shared.network_files import (
     Activation,
     parse_devices,
     plan_activation,
     shadowing_files,
     strip_comments,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import (
+from b2ct.shared.network_ifupdown import (
     COMMENT_PREFIX,
     comment_out_devices,
 )
-
-from b2ct.model import Family
 from tests.support.network.changes import (
     BACKENDS,
     NIC_BY_MAC,

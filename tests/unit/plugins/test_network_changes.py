@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import refusals
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+
+from b2ct.shared.node.client import Client
+from b2ct.shared.opennebula.network_changes import refusals
+from b2ct.shared.opennebula.pools import (
     RECORD_TYPE,
     Pools,
     read_pools,
 )
-
 from tests.support.opennebula.fixtures import ModuleCloud, cloud
 
 __all__ = ["cloud"]  # for pytest

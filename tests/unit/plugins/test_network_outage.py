@@ -12,20 +12,20 @@ from pathlib import Path
 
 import pytest
 import yaml
-from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Link
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
+
+from b2ct.model import Family
+from b2ct.shared.cluster_links import Link
+from b2ct.shared.network_files import (
     NETWORKD,
     Device,
     needs_networkd_restart,
     parse_devices,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
+from b2ct.shared.network_outage import (
     interrupted_devices,
     is_cut,
     with_upper_devices,
 )
-
-from b2ct.model import Family
 from tests.support.network.changes import (
     BACKENDS,
     NIC_BY_MAC,

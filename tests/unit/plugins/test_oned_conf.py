@@ -10,7 +10,7 @@ import pytest
 from ansible.module_utils import basic
 from ansible_collections.b2ct.cloud.plugins.modules import oned_conf
 
-from plugins.module_utils.oned_conf import (
+from b2ct.shared.oned_conf import (
     ConfError,
     merge_settings,
     parse,

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 import trustme
-from ansible_collections.b2ct.cloud.plugins.module_utils.openpgp import KeyFileError, extract
 
+from b2ct.shared.openpgp import KeyFileError, extract
 from tests.support.doubles.web_server import WebServer, serve
 from tests.support.keys import Key, KeyMaker
 

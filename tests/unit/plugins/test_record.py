@@ -7,15 +7,15 @@ import hashlib
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
-    RECORD_TYPE,
-)
 
 from b2ct.errors import B2ctError
 from b2ct.leftovers import cloud as source
 from b2ct.leftovers.model import Unknown
 from b2ct.leftovers.sources import SearchResult
+from b2ct.shared.node.client import OneError
+from b2ct.shared.opennebula.pools import (
+    RECORD_TYPE,
+)
 from tests.support.doubles.oned.faults import Fault
 from tests.support.opennebula.deployed import deploy, password_of
 from tests.support.opennebula.fixtures import ModuleCloud, cloud

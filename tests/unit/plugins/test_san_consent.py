@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 import yaml
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import run
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import read_contents
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import SharedVolume, group_steps
 
+from b2ct.shared.san import run
+from b2ct.shared.san_contents import read_contents
+from b2ct.shared.san_volume import SharedVolume, group_steps
 from tests.support.clusters.san_disks import San, san
 
 __all__ = ["san"]  # for pytest

@@ -6,25 +6,26 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import (
+
+from b2ct.shared.san import (
     Lun,
     SanError,
     active_paths,
     udev_links,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_contents import (
+from b2ct.shared.san_contents import (
     DiskContents,
     InspectedLun,
     lock_owner,
     read_contents,
     volume_group_refusals,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_rescan import (
+from b2ct.shared.san_rescan import (
     has_device,
     rescan_size,
     scan_scsi_hosts,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.san_volume import (
+from b2ct.shared.san_volume import (
     SharedVolume,
     count_journals,
     group_steps,

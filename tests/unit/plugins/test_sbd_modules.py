@@ -5,9 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.module_utils import san, san_contents, sbd, watchdog
-from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, SanError
-from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
+from jinja2 import Environment
+
+from b2ct.shared import san, san_contents, sbd, watchdog
+from b2ct.shared.san import Lun, SanError
+from b2ct.shared.sbd import (
     SbdDisk,
     SbdHeader,
     foreign_disks,
@@ -17,8 +19,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
     read_header,
     read_slots,
 )
-from jinja2 import Environment
-
 from tests.support.ansible.templates import evaluate, load
 
 ROLE = Path(__file__).parents[3] / "roles/cluster"

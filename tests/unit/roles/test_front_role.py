@@ -13,7 +13,7 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.shared.node.programs.uploads import TMPDIR_LINK
-from plugins.module_utils.oned_conf import parse
+from b2ct.shared.oned_conf import parse
 from tests.support.opennebula.front import ROOT
 from tests.support.opennebula.frontend_role import run_frontend_tasks
 from tests.support.sites.ha import SITE as PAIR

@@ -17,8 +17,8 @@ from types import SimpleNamespace
 import jinja2
 import pytest
 import yaml
-from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.services import SERVICES
 
+from b2ct.shared.leftovers.services import SERVICES
 from b2ct.verify.checks import test_san
 from tests.support.ansible.fast_ansible import FAST
 

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.check.opennebula.frontend import oned_attributes
 from b2ct.model.opennebula.lines import LINES
-from plugins.module_utils.oned_conf import merge_settings
+from b2ct.shared.oned_conf import merge_settings
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
 
