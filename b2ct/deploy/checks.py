@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from b2ct.deploy.receipts import CHECK_FAILS, DueRoles
+from b2ct.deploy.reasons import Cause, DueRoles
 from b2ct.deploy.run import Failure
 from b2ct.load import LoadedSite
 from b2ct.remote.fleet import Fleet
@@ -110,7 +110,7 @@ class DeployChecks:
         stage_by_check = {}
         for role, hosts in due.items():
             for host, reason in hosts.items():
-                if reason.startswith(CHECK_FAILS) and host not in skipped_hosts:
+                if reason.cause is Cause.CHECK_FAILS and host not in skipped_hosts:
                     for check in self._initial_failures[host, role.name]:
                         stage_by_check[_check_key(check)] = role.stage
         if not stage_by_check:

@@ -25,6 +25,7 @@ from b2ct.declarations.roles import Feature, role_declaration, role_inputs, role
 from b2ct.declarations.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
 from b2ct.deploy import on_host
 from b2ct.deploy.playbook import MAX_FORKS
+from b2ct.deploy.reasons import Cause, DueRoles, Reason
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
@@ -41,33 +42,6 @@ RECEIPTS_FILE: Final = "/var/lib/b2ct/receipts.json"
 #: The directories with the files whose change makes a role reload a service.
 WATCHED_DIRS: Final = ("/etc", "/usr/libexec/b2ct", "/usr/local/sbin", "/var/lib/one/.ssh")
 
-#: The reasons why a role runs on a host, other than repairs.
-NEW: Final = "it has not run there, or not to its end"
-CHANGED: Final = "its settings, b2ct or the node changed"
-UNREACHABLE: Final = "the node does not answer"
-NEEDS_FACTS: Final = "its settings depend on facts about the node"
-NEEDS_OTHER_HOSTS: Final = "it depends on nodes that are not in this run"
-FOLLOWS_REPAIR: Final = "it depends on a role that repairs something"
-TOGETHER: Final = "it runs on all of its nodes together"
-UNDECLARED: Final = "it has no meta/b2ct.yml, or Ansible takes it from another collection"
-AFTER_OTHER_ROLES: Final = "it comes after roles that run"
-_NON_REPAIR_REASONS: Final = frozenset(
-    {
-        NEW,
-        CHANGED,
-        UNREACHABLE,
-        NEEDS_FACTS,
-        NEEDS_OTHER_HOSTS,
-        FOLLOWS_REPAIR,
-        TOGETHER,
-        UNDECLARED,
-    }
-)
-#: Prefix of the reason for running only some task files (steps) of a role; their names follow.
-STEPS_PREFIX: Final = "only its steps "
-#: Prefix of the reason for a repair after a failed check.
-CHECK_FAILS: Final = "a check fails"
-
 #: The sets of hosts that a role can depend on: two inventory groups, and "near", which is all hosts
 #: except the hypervisors that do not run the role.
 _ALL: Final = "all"
@@ -80,11 +54,6 @@ _HOST_NAME_VARIABLES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
 #: Timeout for marking the roles of a stage as started. Long, so that a busy host does not fail it.
 _BEGIN_TIMEOUT_S: Final = 600.0
 
-#: A message names at most this many hosts, and only counts the rest.
-_MAX_LISTED_HOSTS: Final = 4
-
-#: For each role, the hosts on which it must run, each with the reason.
-DueRoles = Mapping[StageRole, Mapping[str, str]]
 #: Takes role names by host; returns the title of a failed check for each (host, role).
 FailedChecks = Callable[[Mapping[str, Collection[str]]], Mapping[tuple[str, str], str]]
 
@@ -139,7 +108,7 @@ class Receipts:
     def all_roles(self, stages: Iterable[str]) -> DueRoles:
         """Return every role of the stages with its hosts, as for a run that skips nothing.
 
-        The reason for each host is empty. A role for an optional feature omits the hosts on which
+        A role for an optional feature omits the hosts on which
         that feature is off and was never set up.
         """
         roles = [role for stage in stages for role in stage_roles(stage)]
@@ -148,7 +117,7 @@ class Receipts:
         due = {}
         for role in roles:
             hosts = [host for host in self.members(role) if not self._is_unused_feature(host, role)]
-            due[role] = dict.fromkeys(hosts, "")
+            due[role] = dict.fromkeys(hosts, Reason(Cause.UNCONDITIONAL))
         return due
 
     def _is_unused_feature(self, host: str, role: StageRole) -> bool:
@@ -179,7 +148,7 @@ class Receipts:
         A role is due if its inputs have changed or one of its checks fails. Before the checks run,
         ``prepare`` is called with the hosts that have work in any case.
         """
-        changed_roles: dict[StageRole, dict[str, str]] = {}
+        changed_roles: dict[StageRole, dict[str, Reason]] = {}
         for stage_role, role_hosts in self.all_roles(stages).items():
             changed_roles[stage_role] = {
                 host: reason
@@ -201,7 +170,7 @@ class Receipts:
         make.
         """
         hosts_with_steps = {
-            role: [host for host, reason in reason_by_host.items() if step_files(reason)]
+            role: [host for host, reason in reason_by_host.items() if reason.steps]
             for role, reason_by_host in ran.items()
         }
         failed = (
@@ -243,14 +212,14 @@ class Receipts:
         with any work also get the precheck.
         """
         due = {
-            role: {host: reason for host, reason in hosts.items() if not step_files(reason)}
+            role: {host: reason for host, reason in hosts.items() if not reason.steps}
             for role, hosts in changed_roles.items()
         }
         for role in changed_roles:
             profile = _role_profile(role.name)
             members = self.members(role)
             failures = {
-                host: f"{CHECK_FAILS}: {failed_checks[host, role.name]}"
+                host: Reason(Cause.CHECK_FAILS, detail=failed_checks[host, role.name])
                 for host in members
                 if (host, role.name) in failed_checks
             }
@@ -258,19 +227,23 @@ class Receipts:
             follows_repair = profile.others and any(
                 other_role.stage == role.stage
                 and other_role.play < role.play
-                and not _NON_REPAIR_REASONS.issuperset(due[other_role].values())
+                and any(reason.may_repair for reason in due[other_role].values())
                 for other_role in changed_roles
             )
             if follows_repair:
-                due[role] = dict.fromkeys(members, FOLLOWS_REPAIR) | due[role]
+                due[role] = dict.fromkeys(members, Reason(Cause.FOLLOWS_REPAIR)) | due[role]
             if role.stage == AFTER_STAGE and any([*due.values(), *changed_roles.values()]):
-                due[role] = dict.fromkeys(members, AFTER_OTHER_ROLES) | due[role]
+                due[role] = dict.fromkeys(members, Reason(Cause.AFTER_OTHER_ROLES)) | due[role]
             if profile.together and due[role].keys() - self.unreachable_hypervisors:
-                due[role] = dict.fromkeys(members, TOGETHER) | due[role]
+                due[role] = dict.fromkeys(members, Reason(Cause.TOGETHER)) | due[role]
         for role in changed_roles:
             if role.stage == PRECHECK:
                 busy_hosts = {host for hosts in due.values() for host in hosts}
-                precheck_hosts = {host: "" for host in self.members(role) if host in busy_hosts}
+                precheck_hosts = {
+                    host: Reason(Cause.UNCONDITIONAL)
+                    for host in self.members(role)
+                    if host in busy_hosts
+                }
                 due[role] = precheck_hosts | due[role]
         return {role: {**changed_roles[role], **due[role]} for role in changed_roles}
 
@@ -328,7 +301,7 @@ class Receipts:
             too.
             """
             old_receipt = self._replies[host]["receipts"].get(str(role), {})
-            kept_paths = old_receipt["paths"] if step_files(due[role][host]) else ()
+            kept_paths = old_receipt["paths"] if due[role][host].steps else ()
             return {*kept_paths, *files.get((host, role.name), ())}
 
         begin_requests = self._begin_requests(next_stage)
@@ -449,37 +422,37 @@ class Receipts:
             for host, roles in self._due_roles_by_host(due).items()
         }
 
-    def _reason_to_run(self, role: StageRole, host: str) -> str:
-        """Return why a role must run on a host, or "" if the receipt of its last run is valid.
+    def _reason_to_run(self, role: StageRole, host: str) -> Reason | None:
+        """Return why a role must run on a host, or None if the receipt of its last run is valid.
 
         The receipt's hash is the role's main hash, followed by one hash for each separately tracked
         task file (step). If only step hashes differ, the reason names those files, and only they
         run.
         """
         if host not in self._replies:
-            return UNREACHABLE
+            return Reason(Cause.UNREACHABLE)
         receipt = self._replies[host]["receipts"].get(str(role))
         if receipt is None or not _role_profile(role.name).hash:
-            return NEW if _role_profile(role.name).hash else UNDECLARED
+            return Reason(Cause.NEW if _role_profile(role.name).hash else Cause.UNDECLARED)
         profile = _role_profile(role.name)
         expected_hash = self._main_hash(role, host)
         if expected_hash is None:
-            return (
-                NEEDS_OTHER_HOSTS
+            return Reason(
+                Cause.NEEDS_OTHER_HOSTS
                 if profile.others and not self._peer_hashes(role, profile.others)
-                else NEEDS_FACTS
+                else Cause.NEEDS_FACTS
             )
         if not hmac.compare_digest(receipt["hash"][: len(expected_hash)], expected_hash):
-            return CHANGED
+            return Reason(Cause.CHANGED)
         if receipt["changed"]:
-            return f"{receipt['changed']} is not as it left it"
+            return Reason(Cause.FILE_CHANGED, detail=receipt["changed"])
         recorded_step_hashes = receipt["hash"][len(expected_hash) :]
         changed_steps = [
             file
             for file in profile.steps
             if self._step_hash(role, host, file) not in recorded_step_hashes
         ]
-        return STEPS_PREFIX + " ".join(changed_steps) if changed_steps else ""
+        return Reason(Cause.STEPS_CHANGED, tuple(changed_steps)) if changed_steps else None
 
     def _receipt_hash(self, role: StageRole, host: str) -> str | None:
         """Return the hash to store in a role's receipt, or None if some inputs are unknown.
@@ -641,42 +614,6 @@ class Receipts:
         for host, reply in replies.items():
             refuse_newer(reply, f"{RECEIPTS_FILE} on {host}", B2ctError)
         return replies, {host: result for host, result in results.items() if result.code}
-
-
-def step_files(reason: str) -> list[str]:
-    """Return the task files to run, if the reason why a role is due limits it to some of them.
-
-    Such a reason is ``STEPS_PREFIX`` followed by file names. For any other, the whole role runs,
-    and the list is empty.
-    """
-    return reason.removeprefix(STEPS_PREFIX).split() if reason.startswith(STEPS_PREFIX) else []
-
-
-def is_fully_due(reason_by_host: Mapping[str, str], hosts: Collection[str]) -> bool:
-    """Return whether a whole role, not just some task files, must run on exactly these hosts."""
-    return reason_by_host.keys() == {*hosts} and not any(map(step_files, reason_by_host.values()))
-
-
-def explain_due_roles(due: DueRoles, all_roles: DueRoles) -> list[str]:
-    """Return lines that say which roles run where, and why; none if all roles run in full."""
-    if all(is_fully_due(due[role], hosts) for role, hosts in all_roles.items()):
-        return []
-    lines = []
-    for role, hosts in due.items():
-        for reason in dict.fromkeys(filter(None, hosts.values())):
-            names = [name for name, host_reason in hosts.items() if host_reason == reason]
-            remainder = (
-                [f"and {len(names) - _MAX_LISTED_HOSTS} more"]
-                if len(names) > _MAX_LISTED_HOSTS
-                else []
-            )
-            host_list = ", ".join([*names[:_MAX_LISTED_HOSTS], *remainder])
-            lines.append(f"{role.stage}: {role.name} runs on {host_list}: {reason}")
-    skipped_subject = "All other roles" if lines else "All roles"
-    return [
-        *lines,
-        f"{skipped_subject} are left out, because nothing has changed; --full runs them, too.",
-    ]
 
 
 @dataclass(frozen=True)

@@ -19,7 +19,8 @@ from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted
 from b2ct.deploy.on_host import UnfinishedStage
-from b2ct.deploy.receipts import DueRoles, Receipts, is_fully_due, step_files
+from b2ct.deploy.reasons import DueRoles, is_fully_due
+from b2ct.deploy.receipts import Receipts
 from b2ct.shared.node.ssh_errors import explain
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
@@ -462,13 +463,13 @@ class StageRunner:
                 return stages.playbook(stage)
             return stages.restricted_playbook(stage, self._excluded_hosts, empty=empty_plays)
         full_role_hosts = {
-            role.name: [host for host, reason in reason_by_host.items() if not step_files(reason)]
+            role.name: [host for host, reason in reason_by_host.items() if not reason.steps]
             for role, reason_by_host in due.items()
         }
         hosts_by_step: dict[tuple[str, str], list[str]] = {}
         for role in due:
             for host_name, reason in due[role].items():
-                for file in step_files(reason):
+                for file in reason.steps:
                     hosts_by_step.setdefault((role.name, file), []).append(host_name)
         return stages.restricted_playbook(
             stage, self._idle_hosts(due), full_role_hosts, hosts_by_step

@@ -21,8 +21,10 @@ from b2ct.declarations.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.own_playbooks import folder_digest
-from b2ct.deploy.receipts import CHECK_FAILS, Receipts, derive_hash_key, explain_due_roles
+from b2ct.deploy.reasons import Cause, Reason
+from b2ct.deploy.receipts import Receipts, derive_hash_key
 from b2ct.deploy.run import Outcome, StageEnd, StageRunner, View
+from b2ct.deploy.view import explain_due_roles
 from b2ct.deploy.view import view as view_for
 from b2ct.deploy.waves import Waves
 from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
@@ -316,10 +318,10 @@ def _repair_after_steps(
     return Outcome(outcome.ends + repair_outcome.ends, repair_outcome.stopped)
 
 
-def _check_failure_reasons(reason_by_host: Mapping[str, str]) -> dict[str, str]:
+def _check_failure_reasons(reason_by_host: Mapping[str, Reason]) -> dict[str, Reason]:
     """Return only the hosts on which a role is due because of a failed check."""
     return {
-        host: reason for host, reason in reason_by_host.items() if reason.startswith(CHECK_FAILS)
+        host: reason for host, reason in reason_by_host.items() if reason.cause is Cause.CHECK_FAILS
     }
 
 

@@ -21,6 +21,7 @@ from b2ct.deploy.events import (
     TaskStarted,
     Waiting,
 )
+from b2ct.deploy.reasons import Cause, DueRoles, is_fully_due
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
@@ -33,6 +34,23 @@ _STATUS_LABELS = {
     Status.FAILED: "FAILED",
     Status.UNREACHABLE: "NOT REACHABLE",
 }
+_CAUSE_TEXTS = {
+    Cause.UNCONDITIONAL: "",
+    Cause.NEW: "it has not run there, or not to its end",
+    Cause.CHANGED: "its settings, b2ct or the node changed",
+    Cause.STEPS_CHANGED: "only its steps {steps}",
+    Cause.FILE_CHANGED: "{detail} is not as it left it",
+    Cause.CHECK_FAILS: "a check fails: {detail}",
+    Cause.UNREACHABLE: "the node does not answer",
+    Cause.NEEDS_FACTS: "its settings depend on facts about the node",
+    Cause.NEEDS_OTHER_HOSTS: "it depends on nodes that are not in this run",
+    Cause.FOLLOWS_REPAIR: "it depends on a role that repairs something",
+    Cause.TOGETHER: "it runs on all of its nodes together",
+    Cause.UNDECLARED: "it has no meta/b2ct.yml, or Ansible takes it from another collection",
+    Cause.AFTER_OTHER_ROLES: "it comes after roles that run",
+}
+#: A line names at most this many hosts, and only counts the rest.
+_MAX_LISTED_HOSTS: Final = 4
 
 
 @dataclass
@@ -294,6 +312,25 @@ def stage_summary_lines(stage_end: StageEnd, hosts: dict[str, _HostProgress]) ->
     for failure in stage_end.unfinished:
         lines += [f"  NOT DONE  {failure.host}", indent(failure.message.strip(), "          ")]
     return lines
+
+
+def explain_due_roles(due: DueRoles, all_roles: DueRoles) -> list[str]:
+    """Return lines that say which roles run where, and why; none if all roles run in full."""
+    if all(is_fully_due(due[role], hosts) for role, hosts in all_roles.items()):
+        return []
+    lines = []
+    for role, reasons in due.items():
+        for reason in dict.fromkeys(reasons.values()):
+            names = [name for name in reasons if reasons[name] == reason]
+            if len(names) > _MAX_LISTED_HOSTS:
+                names[_MAX_LISTED_HOSTS:] = [f"and {len(names) - _MAX_LISTED_HOSTS} more"]
+            why = _CAUSE_TEXTS[reason.cause].format(
+                steps=" ".join(reason.steps), detail=reason.detail
+            )
+            if why:
+                lines.append(f"{role.stage}: {role.name} runs on {', '.join(names)}: {why}")
+    subject = "All other roles" if lines else "All roles"
+    return [*lines, f"{subject} are left out, because nothing has changed; --full runs them, too."]
 
 
 def view(stream: TextIO, stages: tuple[str, ...], *, as_json: bool) -> View:

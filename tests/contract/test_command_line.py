@@ -294,7 +294,7 @@ SHOWN_BY = {
     "b2ct/opennebula/images.py": "deploy",
     "b2ct/opennebula/vms/placement.py": MIGRATING_COMMANDS,
     "b2ct/commands/_image.py": "image build",
-    "b2ct/deploy/receipts.py": "plan, deploy",
+    "b2ct/deploy/view.py": "plan, deploy",
     "b2ct/verify/formats.py": "verify",
     "b2ct/discover/": "discover",
     "b2ct/image/sharing/import_systems.py": "image import",

@@ -502,7 +502,7 @@ def test_ceph_pool_and_fsid_changes_are_refused_while_images_exist(
 
 def test_settings_are_not_compared_if_no_role_needs_to_run(deployed_small, b2ct, monkeypatch):
     """The comparison function is replaced with None, so calling it would fail."""
-    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._reason_to_run", lambda *_: "")
+    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._reason_to_run", lambda *_: None)
     monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
     monkeypatch.setattr("b2ct.deploy.session.find_unsafe_changes", None)
     assert b2ct("plan").exit_code == 0

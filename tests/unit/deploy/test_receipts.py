@@ -17,15 +17,9 @@ import pytest
 
 from b2ct.declarations.stages import PRECHECK, STAGES
 from b2ct.deploy import on_host
-from b2ct.deploy.receipts import (
-    CHANGED,
-    NEW,
-    DueRoles,
-    Receipts,
-    derive_hash_key,
-    explain_due_roles,
-    step_files,
-)
+from b2ct.deploy.reasons import Cause, DueRoles, Reason
+from b2ct.deploy.receipts import Receipts, derive_hash_key
+from b2ct.deploy.view import explain_due_roles
 from b2ct.inventory.shared import MAX_INLINE_ENTRIES, shared_list
 from b2ct.remote.fleet import Fleet
 from tests.support.deploy.fixtures import clear_role_caches
@@ -160,7 +154,9 @@ def test_nothing_runs_where_nothing_changed(due_roles: Again) -> None:
     """The second argument of ``explain_due_roles`` stands for all roles that could have run."""
     due = due_roles()
     assert not any(due.values())
-    (line,) = explain_due_roles(due, due | {role: {"node1": ""} for role in due})
+    (line,) = explain_due_roles(
+        due, due | {role: {"node1": Reason(Cause.UNCONDITIONAL)} for role in due}
+    )
     assert line.startswith("All roles are left out, because nothing has changed; --full ")
 
 
@@ -320,7 +316,7 @@ def test_replaced_server_reruns_roles_on_peers_that_depend_on_it(
     (frontend_reasons,) = (
         hosts for role, hosts in due_roles().items() if role.name == "opennebula_frontend"
     )
-    assert step_files(frontend_reasons["control1"]) == ["downloads.yml", "peers.yml"]
+    assert frontend_reasons["control1"].steps == ("downloads.yml", "peers.yml")
     fake_nodes.changed["node1"] = {"identity": ["another", "keys"]}
     assert hosts_by_role(due_roles())["storage/san"] == "node1 node2"
 
@@ -379,14 +375,14 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
 
     receipts = Receipts(fake_nodes, with_node4, b"key")
     due = receipts.due(STAGES, nothing_fails)
-    assert {str(role): step_files(due[role]["node3"]) for role in due if "node3" in due[role]} == {
+    assert {str(role): [*due[role]["node3"].steps] for role in due if "node3" in due[role]} == {
         "base/base": ["hosts.yml", "ports.yml"],
         "opennebula/opennebula_node": ["peers.yml", "port_settings.yml"],
     }
     # The HA pair must be able to fence the new node. The pair's database, volumes and resources are
     # left alone.
     reasons = {role.name: due[role]["control2"] for role in due if "control2" in due[role]}
-    assert step_files(reasons.pop("pair_pacemaker")) == ["fencing.yml"]
+    assert reasons.pop("pair_pacemaker").steps == ("fencing.yml",)
     assert reasons.keys() == {
         *("precheck", "base", "fence", "cluster", "opennebula_frontend", "opennebula_objects")
     }
@@ -403,9 +399,10 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     # After a single step, the receipt still lists the files of the whole role.
     conf.touch()
     due = Receipts(fake_nodes, with_node4, b"key").due(STAGES, nothing_fails)
-    assert [reason for hosts in due.values() for reason in hosts.values() if reason] == [
-        f"{conf} is not as it left it"
+    assert [reason for hosts in due.values() for reason in hosts.values() if reason.detail] == [
+        Reason(Cause.FILE_CHANGED, detail=str(conf))
     ]
+    assert len(hosts_by_role(due)) == 1
 
 
 def test_limited_run_reruns_roles_that_depend_on_unselected_nodes(
@@ -678,7 +675,10 @@ def test_the_receipts_of_an_earlier_release_are_read(
         json.dumps({"cache/squid": old, "base/tls": {"run": "a"}})
     )
     due = {str(role): hosts for role, hosts in due_roles().items()}
-    assert (due["cache/squid"], due["base/tls"]) == ({"cache1": CHANGED}, {"cache1": NEW})
+    assert (due["cache/squid"], due["base/tls"]) == (
+        {"cache1": Reason(Cause.CHANGED)},
+        {"cache1": Reason(Cause.NEW)},
+    )
 
 
 def test_one_call_per_host_finishes_a_stage_and_begins_the_next(

@@ -15,6 +15,7 @@ from ansible_collections.b2ct.cloud.plugins.action import precheck
 from b2ct.declarations import stages as real_stages
 from b2ct.deploy.events import PlayStarted, Result, Status, Task, TaskStarted
 from b2ct.deploy.playbook import forks_for
+from b2ct.deploy.reasons import Cause, Reason
 from b2ct.deploy.run import _PlaybookRun
 from b2ct.deploy.waves import Waves
 from b2ct.remote.hosts import MAX_CONNECTIONS
@@ -88,7 +89,7 @@ def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
         *(PlayStarted("wave 2"), Result("second", Task("Gathering Facts"), Status.FAILED, 0)),
     ):
         played.add(event)
-    hosts = dict.fromkeys(("first", "second", "third", "clean"), "")
+    hosts = dict.fromkeys(("first", "second", "third", "clean"), Reason(Cause.NEW))
     pending = {"watched": [], "written": ["/etc/nftables.conf"], "finished": []}
     pending_by_host = dict.fromkeys(("first", "second", "third"), pending)
     assert [*played.settled_roles({role: hosts}, pending_by_host)[role]] == ["first", "clean"]

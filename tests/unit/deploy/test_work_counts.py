@@ -18,7 +18,7 @@ from b2ct.declarations import stages
 from b2ct.deploy import playbook
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.events import Result, Status, Task
-from b2ct.deploy.receipts import Receipts, step_files
+from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.run import StageRunner, View
 from b2ct.load import read_site
 from b2ct.remote.fleet import Fleet
@@ -54,7 +54,7 @@ class RecordingRunner(StageRunner):
         return {
             role.name
             for role, hosts in self.due.items()
-            if any(name != without and not step_files(reason) for name, reason in hosts.items())
+            if any(name != without and not reason.steps for name, reason in hosts.items())
         }
 
 
