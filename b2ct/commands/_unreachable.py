@@ -90,7 +90,7 @@ def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[N
 
     def print_failed_stage(unreachable: SiteUnreachable) -> None:
         """Print the JSON event that ends the stage, with a failed login for each node."""
-        from b2ct.deploy.run import Failure, StageEnd
+        from b2ct.deploy.results import Failure, StageEnd
         from b2ct.deploy.view import Json
 
         failures = (

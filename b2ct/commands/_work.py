@@ -70,7 +70,7 @@ def maintenance_command(
         A plan with obstacles is printed but not started. Except in a dry run, the command then
         fails with the plan's remedy. ``ignored`` holds the values of ``--ignore-check``.
         """
-        from b2ct.deploy.session import locked
+        from b2ct.deploy.locking import locked
         from b2ct.deploy.unfinished import can_give_up
         from b2ct.maintain.site import open_site
 

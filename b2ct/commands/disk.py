@@ -49,7 +49,7 @@ def replace(
       b2ct disk replace torino node1 --dry-run
       b2ct disk replace torino node1
     """
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.locking import locked
     from b2ct.raid.node import RunningNode
     from b2ct.raid.replace import replace_disks
     from b2ct.remote.hosts import RemoteHosts, open_hosts

@@ -78,7 +78,7 @@ def test(
     """
     from b2ct.clusters import fencing
     from b2ct.clusters.cluster import open_members
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.locking import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
     if not consent:

@@ -75,7 +75,7 @@ def switch(
     from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
     from b2ct.clusters.switch import refuse_unless_ready, switch_over
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.locking import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
     loaded = read_site(site)
@@ -133,7 +133,7 @@ def drill(
     from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
     from b2ct.clusters.switch import refuse_unless_ready
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.locking import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
     if kind != "switch" and not consent:

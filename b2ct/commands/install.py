@@ -68,7 +68,7 @@ def command(
     from b2ct.bmc.isos import build_isos, check_isos
     from b2ct.bmc.report import InstallOutcome, InstallPlan, ProgressView
     from b2ct.bmc.run import install
-    from b2ct.deploy.session import locked, warn_of_unfinished_work
+    from b2ct.deploy.locking import locked, warn_of_unfinished_work
     from b2ct.render import choose_nodes
     from b2ct.system.process import contained
 

@@ -69,7 +69,7 @@ def command(
       b2ct prune torino
       b2ct prune torino cache1 --delete-data cache1:data:squid
     """
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.locking import locked
     from b2ct.leftovers import sources
 
     loaded = read_site(site)

@@ -144,7 +144,7 @@ def command(
       b2ct verify torino --html torino-accepted.html --sign ada@example.org
     """
     from b2ct import verify
-    from b2ct.deploy.session import warn_of_other_run
+    from b2ct.deploy.locking import warn_of_other_run
     from b2ct.leftovers import sources
     from b2ct.verify import plain
 

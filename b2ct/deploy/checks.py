@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from b2ct.deploy.reasons import Cause, DueRoles
-from b2ct.deploy.run import Failure
+from b2ct.deploy.results import Failure
 from b2ct.load import LoadedSite
 from b2ct.remote.fleet import Fleet
 from b2ct.text.console import human_time, say

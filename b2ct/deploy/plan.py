@@ -11,7 +11,7 @@ from typing import TextIO
 from b2ct.changes.report import ChangedSetting
 from b2ct.deploy.description import MULTI_OBJECT_MODULES, SERVICE_MODULES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
-from b2ct.deploy.run import Failure, Outcome, StageEnd
+from b2ct.deploy.results import Failure, Outcome, StageEnd
 from b2ct.deploy.view import LineView, LiveView
 from b2ct.leftovers import model as leftover
 

@@ -8,29 +8,31 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-import inspect
 import json
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import cache
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
-from b2ct import __version__
-from b2ct.data import collection_folder
-from b2ct.declarations.roles import Feature, role_declaration, role_inputs, role_variables
-from b2ct.declarations.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, STAGES, StageRole, stage_roles
+from b2ct.declarations.roles import role_variables
+from b2ct.declarations.stages import AFTER_STAGE, OWN_ROLE, PRECHECK, StageRole, stage_roles
 from b2ct.deploy import on_host
 from b2ct.deploy.playbook import MAX_FORKS
+from b2ct.deploy.profiles import (
+    ALL,
+    CONTROL,
+    NEARBY_HOSTS,
+    release_fingerprint,
+    role_features,
+    role_profile,
+)
 from b2ct.deploy.reasons import Cause, DueRoles, Reason
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
 from b2ct.inventory.shared import SITE_FILE, SharedValue
-from b2ct.model.opennebula.lines import TABLE
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from b2ct.shared.node.packing import script_of
@@ -41,12 +43,6 @@ RECEIPTS_FILE: Final = "/var/lib/b2ct/receipts.json"
 
 #: The directories with the files whose change makes a role reload a service.
 WATCHED_DIRS: Final = ("/etc", "/usr/libexec/b2ct", "/usr/local/sbin", "/var/lib/one/.ssh")
-
-#: The sets of hosts that a role can depend on: two inventory groups, and "near", which is all hosts
-#: except the hypervisors that do not run the role.
-_ALL: Final = "all"
-_CONTROL: Final = "control"
-_NEARBY_HOSTS: Final = "near"
 
 #: The variables with a host's address and name, which other hosts use.
 _HOST_NAME_VARIABLES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
@@ -85,19 +81,19 @@ class Receipts:
         self._peer_hash_cache: dict[tuple[str, StageRole], tuple[str, str] | None] = {}
         #: The next stage's roles, which :meth:`finish` has already marked, and the hosts' replies.
         self._prestarted: tuple[DueRoles, dict[str, dict[str, Any]]] = {}, {}
-        self._features = _role_features()
+        self._features = role_features()
         traces = {str(role): feature.traces for role, feature in self._features.items()}
         requests = {name: {"traces": traces} for name in self._targets}
         self._replies, failures = self._send_requests("read", requests)
         #: The hypervisors that are not also control nodes.
         self._hypervisors = {*fleet.groups.get("hypervisor", ())}
-        self._hypervisors -= {*fleet.groups.get(_CONTROL, ())}
+        self._hypervisors -= {*fleet.groups.get(CONTROL, ())}
         #: The hypervisors among these that this run cannot connect to.
         self.unreachable_hypervisors = frozenset(
             name for name in self._hypervisors & failures.keys() if failures[name].error
         )
         #: The hosts that are not in this run, returned no receipts, or were excluded later.
-        self.absent = {*fleet.groups.get(_ALL, ())} - self._replies.keys()
+        self.absent = {*fleet.groups.get(ALL, ())} - self._replies.keys()
         self._no_host_missed = True
 
     @property
@@ -113,7 +109,7 @@ class Receipts:
         """
         roles = [role for stage in stages for role in stage_roles(stage)]
         for role in roles:
-            _role_profile(role.name)  # rejects an invalid meta/b2ct.yml before anything runs
+            role_profile(role.name)  # rejects an invalid meta/b2ct.yml before anything runs
         due = {}
         for role in roles:
             hosts = [host for host in self.members(role) if not self._is_unused_feature(host, role)]
@@ -216,7 +212,7 @@ class Receipts:
             for role, hosts in changed_roles.items()
         }
         for role in changed_roles:
-            profile = _role_profile(role.name)
+            profile = role_profile(role.name)
             members = self.members(role)
             failures = {
                 host: Reason(Cause.CHECK_FAILS, detail=failed_checks[host, role.name])
@@ -353,7 +349,7 @@ class Receipts:
         Only then may it get a receipt. ``incomplete`` names the roles that reported undone work.
         Hosts that only its separately tracked task files (steps) need do not count here.
         """
-        host_scope = _role_profile(role.name).others
+        host_scope = role_profile(role.name).others
         if not host_scope:
             return True
         is_complete = self._no_host_missed and role.name not in incomplete
@@ -365,9 +361,9 @@ class Receipts:
         ``host_scope`` is the inventory group "all" or "control", or else "near": all hosts except
         the hypervisors that do not run the role.
         """
-        if host_scope != _NEARBY_HOSTS:
+        if host_scope != NEARBY_HOSTS:
             return {*self._fleet.groups.get(host_scope, ())}
-        non_hypervisors = {*self._fleet.groups.get(_ALL, ())} - self._hypervisors
+        non_hypervisors = {*self._fleet.groups.get(ALL, ())} - self._hypervisors
         return non_hypervisors.union(self._fleet.matching(role.pattern))
 
     def _peer_hashes(self, role: StageRole, host_scope: str) -> tuple[str, str] | None:
@@ -380,7 +376,7 @@ class Receipts:
         groups = self._fleet.groups
         if cache_key not in self._peer_hash_cache:
             needed_hosts = identity_hosts = self._needed_hosts(role, host_scope)
-            if host_scope == _NEARBY_HOSTS and _role_profile(role.name).together:
+            if host_scope == NEARBY_HOSTS and role_profile(role.name).together:
                 # Ignore hypervisors' identities, so that one may be down: if it is replaced, its
                 # own missing receipt makes the role due on all members.
                 identity_hosts = needed_hosts - self._hypervisors
@@ -432,9 +428,9 @@ class Receipts:
         if host not in self._replies:
             return Reason(Cause.UNREACHABLE)
         receipt = self._replies[host]["receipts"].get(str(role))
-        if receipt is None or not _role_profile(role.name).hash:
-            return Reason(Cause.NEW if _role_profile(role.name).hash else Cause.UNDECLARED)
-        profile = _role_profile(role.name)
+        if receipt is None or not role_profile(role.name).hash:
+            return Reason(Cause.NEW if role_profile(role.name).hash else Cause.UNDECLARED)
+        profile = role_profile(role.name)
         expected_hash = self._main_hash(role, host)
         if expected_hash is None:
             return Reason(
@@ -461,7 +457,7 @@ class Receipts:
         (step).
         """
         main_hash = self._main_hash(role, host)
-        step_inputs = _role_profile(role.name).steps
+        step_inputs = role_profile(role.name).steps
         return main_hash and main_hash + "".join(
             self._step_hash(role, host, file) for file in step_inputs
         )
@@ -472,10 +468,10 @@ class Receipts:
         If the role depends on other hosts, the hash covers the identities of all hosts. If an input
         is unknown, the hash is one that no later run can match.
         """
-        profile = _role_profile(role.name)
+        profile = role_profile(role.name)
         values = self._variable_values(host, profile.steps[file])
         if profile.others:
-            peer_hashes = self._peer_hashes(role, _ALL)
+            peer_hashes = self._peer_hashes(role, ALL)
             peers_hash = peer_hashes[0] if peer_hashes and not self.absent else None
         else:
             peers_hash = ""
@@ -493,7 +489,7 @@ class Receipts:
 
         The inputs of separately tracked task files (steps) are left to :meth:`_step_hash`.
         """
-        profile = _role_profile(role.name)
+        profile = role_profile(role.name)
         if role.name == OWN_ROLE and role not in self._member_hashes:
             all_values = {host: self._all_variable_values(host) for host in self.members(role)}
             self._member_hashes[role] = self._hmac([self._site_digest, all_values])
@@ -522,7 +518,7 @@ class Receipts:
         # are compared by prefix, so a workstation without an archive accepts any.
         archive_hash: str = self._local_files.get(f"roles/{role.name}", {}).get("sha256", "")
         return (
-            self._hmac([str(role), _release_fingerprint(), profile.hash, host_details, values])
+            self._hmac([str(role), release_fingerprint(), profile.hash, host_details, values])
             + archive_hash
         )
 
@@ -614,100 +610,6 @@ class Receipts:
         for host, reply in replies.items():
             refuse_newer(reply, f"{RECEIPTS_FILE} on {host}", B2ctError)
         return replies, {host: result for host, result in results.items() if result.code}
-
-
-@dataclass(frozen=True)
-class _RoleProfile:
-    """The code hash, inputs and host dependencies of a role and the roles that it includes.
-
-    A role with an empty ``hash`` gets no receipt, so it is never skipped. ``inputs`` are the names
-    of the variables that it reads. ``together`` means that it runs on all its hosts at once. A step
-    is a task file that can run by itself when only its own inputs have changed.
-    """
-
-    hash: str = ""
-    inputs: frozenset[str] = frozenset()
-    together: bool = False
-    #: The hosts that the role depends on (all, control, near or empty). Its steps then depend on
-    #: all.
-    others: str = ""
-    #: The role's step files, each with the variables that only it reads; ``inputs`` omits those.
-    steps: Mapping[str, frozenset[str]] = field(default_factory=dict)
-
-
-@cache
-def _role_profile(role: str) -> _RoleProfile:
-    """Return what a role depends on, from its meta/b2ct.yml and those of its included roles.
-
-    The profile is empty, so that the role always runs, if one of these files is missing.
-    ``OWN_ROLE`` stands for the site's custom playbooks. A step is a task file that can run by
-    itself.
-    """
-    if role == OWN_ROLE:  # custom playbooks may use any role of b2ct
-        return _RoleProfile(_folder_digest(collection_folder("roles")), together=True, others=_ALL)
-    roles = [role]
-    host_modes = set()
-    for name in roles:  # the list grows as included roles are found
-        declared = role_declaration(name)
-        if declared is None:
-            return _RoleProfile()
-        host_modes.add(declared.hosts)
-        roles += [included for included in declared.includes if included not in roles]
-    own_declaration = role_declaration(role)
-    assert own_declaration is not None
-    step_inputs = {file: frozenset(names) for file, names in own_declaration.steps.items()}
-    # A role with steps handles the other hosts there, so the rest of it does not need all hosts.
-    if "others" in host_modes and not step_inputs:
-        required_hosts = _ALL
-    elif own_declaration.hosts == _CONTROL:
-        required_hosts = _CONTROL
-    elif host_modes != {"alone"}:
-        required_hosts = _NEARBY_HOSTS
-    else:
-        required_hosts = ""
-    return _RoleProfile(
-        hash="".join(_folder_digest(collection_folder("roles") / name) for name in roles),
-        inputs=frozenset[str]().union(*map(role_inputs, roles)).difference(*step_inputs.values()),
-        together="together" in host_modes,
-        others=required_hosts,
-        steps=step_inputs,
-    )
-
-
-def _role_features() -> dict[StageRole, Feature]:
-    """Return the optional feature of each role that declares one."""
-    declarations = {
-        role: role_declaration(role.name) for stage in STAGES for role in stage_roles(stage)
-    }
-    return {
-        role: role_meta.feature
-        for role, role_meta in declarations.items()
-        if role_meta and role_meta.feature
-    }
-
-
-@cache
-def _release_fingerprint() -> list[str]:
-    """Return the versions of b2ct and Ansible, and hashes of the code and data that roles use.
-
-    This is part of every receipt's hash, so that any change to them makes all roles run again.
-    """
-    from ansible.release import __version__ as ansible_version
-
-    return [
-        *(__version__, ansible_version, _folder_digest(TABLE.parent, TABLE.name)),
-        _folder_digest(Path(inspect.getfile(on_host)).parents[1], "*.py"),
-        *(_folder_digest(collection_folder(name)) for name in ("playbooks", "plugins")),
-    ]
-
-
-def _folder_digest(folder: Path, pattern: str = "*") -> str:
-    """Return the SHA256 of the names and contents of the matching files below a directory."""
-    digest = hashlib.sha256()
-    for file in sorted(folder.rglob(pattern)):
-        if file.is_file() and file.parent.name != "__pycache__":
-            digest.update(f"{file.relative_to(folder)}\0".encode() + file.read_bytes() + b"\0")
-    return digest.hexdigest()
 
 
 def derive_hash_key(passwords: Iterable[bytes], site_name: str) -> bytes:

@@ -9,119 +9,28 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 from b2ct.declarations import stages
-from b2ct.declarations.stages import OWN_ROLE, PRECHECK
+from b2ct.declarations.stages import PRECHECK
 from b2ct.deploy import mitogen, playbook
-from b2ct.deploy.catch_up import FILE_WRITING_MODULES
-from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted
+from b2ct.deploy.events import Event, ReadOutside, Recap, Result, Status
 from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.reasons import DueRoles, is_fully_due
 from b2ct.deploy.receipts import Receipts
-from b2ct.shared.node.ssh_errors import explain
+from b2ct.deploy.results import Failure, Outcome, StageEnd
+from b2ct.deploy.stage_run import StageRun
+from b2ct.deploy.view import View
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 
-if TYPE_CHECKING:
-    from b2ct.changes.report import ChangedSetting
-    from b2ct.leftovers.sources import SearchResult
-
 #: Ansible's exit code after Ctrl-C.
 _EXIT_INTERRUPTED: Final = 99
-#: In Ansible's error message, ssh's stderr follows this prefix.
-_SSH_FAILED: Final = "Failed to connect to the host via ssh: "
-#: The tag of a task whose change may break the open connections to its host.
-_NETWORK_TAG: Final = "risk_network"
-#: The tag of a task whose failure excludes its node from the rest of the run.
-_LEAVES_OUT_TAG: Final = "leaves_out"
-#: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
-_UNFINISHED_TAG: Final = "unfinished"
 #: The tag of a task whose message is a note, like the warning of a module.
 _NOTE_TAG: Final = "note"
 #: On up to this many hosts, Mitogen is probed while the checks run; more would use too much memory.
 _MAX_EARLY_PROBE_HOSTS: Final = 5
-
-
-@dataclass(frozen=True)
-class Failure:
-    """What went wrong on one host, or in the whole stage if ``host`` is empty."""
-
-    stage: str
-    host: str
-    task: str
-    message: str
-    #: The host was unreachable, so later stages could not reach it either.
-    unreachable: bool = False
-    #: The failure affects only this host, so the other hosts can continue.
-    is_host_only: bool = False
-
-
-@dataclass(frozen=True)
-class StageEnd:
-    """The result of a stage. A ``skipped`` stage had nothing to do."""
-
-    stage: str
-    seconds: float
-    failures: tuple[Failure, ...] = ()
-    skipped: bool = False
-    #: The nodes that are excluded from now on, and the work that the stage left undone.
-    unfinished: tuple[Failure, ...] = ()
-    #: For a skipped stage: when one of its roles last ran.
-    done_before: datetime | None = None
-
-    @property
-    def good(self) -> bool:
-        """Whether the stage had no failures, so that the next stage may run."""
-        return not self.failures
-
-
-@dataclass(frozen=True)
-class Outcome:
-    """The result of a run of stages. ``stopped`` names the stage that ended it early, if any."""
-
-    ends: tuple[StageEnd, ...]
-    stopped: str = ""
-    #: The checks that made roles run, and still fail afterwards.
-    checks: tuple[Failure, ...] = ()
-    #: The objects that site.yml no longer lists; None if the run did not search for them.
-    leftovers: SearchResult | None = None
-    #: The changed settings that are disruptive, or fixed while in use.
-    settings: tuple[ChangedSetting, ...] = ()
-
-    @property
-    def unfinished(self) -> list[Failure]:
-        """The excluded nodes and undone work of all stages, and the checks that still fail."""
-        return [*(failure for end in self.ends for failure in end.unfinished), *self.checks]
-
-    @property
-    def unreachable_hosts(self) -> set[str]:
-        """The hosts that were excluded from the run because they were unreachable."""
-        return {failure.host for failure in self.unfinished if failure.unreachable}
-
-
-class View:
-    """The base class of progress displays; it displays nothing itself."""
-
-    def stage(self, stage: str) -> None:
-        """Show that a stage begins."""
-
-    def event(self, event: Event) -> None:
-        """Show an event of the stage."""
-
-    def ended(self, stage_end: StageEnd) -> None:
-        """Show how the stage ended."""
-
-    def checked(self, failed: Sequence[Failure]) -> None:
-        """Show the checks that still fail after the last stage."""
-
-    def notes(self, notes: Sequence[str]) -> None:
-        """Show the notes of the whole run, at its end."""
-
-    def close(self) -> None:
-        """Remove the progress display from the terminal."""
 
 
 @dataclass
@@ -252,9 +161,7 @@ class StageRunner:
                 for host, reason in unreachable.items()
             ]
             playbook_run = (
-                _PlaybookRun(stage, failed)
-                if failed
-                else self._play_stage(stage, earlier_unfinished)
+                StageRun(stage, failed) if failed else self._play_stage(stage, earlier_unfinished)
             )
             excluded = self._exclude_failed_hosts(playbook_run.failed)
             unfinished += [*excluded, *playbook_run.unfinished]
@@ -305,7 +212,7 @@ class StageRunner:
         With ``already_started``, Ansible began the test at its start, so only wait for the result.
         """
         self._probed_hosts = self._probed_hosts.union(hosts)
-        playbook_run = _PlaybookRun("")
+        playbook_run = StageRun("")
         result = self._run_playbook(
             None if already_started else self.waves(mitogen.probe_playbook(hosts)), playbook_run.add
         )
@@ -378,14 +285,14 @@ class StageRunner:
 
     def _play_stage(
         self, stage: str, earlier_unfinished: Mapping[str, UnfinishedStage]
-    ) -> _PlaybookRun:
+    ) -> StageRun:
         """Run a stage's playbook once, and return what happened.
 
         ``earlier_unfinished`` says what a failed or killed run left on each host. Catching up on
         that needs a separate Ansible process, and so do the site's custom playbooks. Ansible is
         also ended after a network change, because its connections may be dead.
         """
-        playbook_run = _PlaybookRun(
+        playbook_run = StageRun(
             stage, roles=frozenset(role.name for role in self._due_in_stage(stage))
         )
 
@@ -474,133 +381,3 @@ class StageRunner:
         return stages.restricted_playbook(
             stage, self._idle_hosts(due), full_role_hosts, hosts_by_step
         )
-
-
-@dataclass
-class _PlaybookRun:
-    """What happened in one run of a stage's playbook."""
-
-    stage: str
-    failed: list[Failure] = field(default_factory=list)
-    unfinished: list[Failure] = field(default_factory=list)
-    #: The files that the stage's ``roles`` have written, by host and role.
-    paths: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    roles: frozenset[str] = frozenset()
-    #: For each host, the last of these roles that ran a task there.
-    _current_role: dict[str, str] = field(default_factory=dict)
-    #: How many plays have started.
-    play_count: int = 0
-    #: A task continued without another host that it needed.
-    missed: bool = False
-    #: The roles with such a task, or with a task that reports unfinished work.
-    incomplete: set[str] = field(default_factory=set)
-    changed_network: bool = False
-    #: The first file or lookup read that no receipt covers.
-    outside_read: str = ""
-    #: Every task ran on the hosts that did not fail.
-    ran_to_end: bool = False
-    #: For each role that started, the number of its last play.
-    _last_play_of_role: dict[str, int] = field(default_factory=dict)
-    #: The (role, host) pairs for which a task has ended.
-    _roles_with_results: set[tuple[str, str]] = field(default_factory=set)
-    #: For each host that failed, the number of the play in which it failed.
-    _failed_in_play: dict[str, int] = field(default_factory=dict)
-
-    def is_explained_by(self, absent: Collection[str]) -> bool:
-        """Return whether the ``absent`` hosts account for all work that was left undone.
-
-        A task that went on without another host (``missed``) does not say which, so any absent host
-        explains it.
-        """
-        if self.missed and not absent:
-            return False
-        return all(failure.host in absent for failure in self.unfinished)
-
-    def settled_roles(
-        self, due: DueRoles, earlier_unfinished: Mapping[str, UnfinishedStage]
-    ) -> DueRoles:
-        """Return the due roles, with their hosts, that missed no handler in a failed stage.
-
-        The next run need not repeat their service reloads. ``earlier_unfinished`` says what
-        previous failed runs left on each host.
-        """
-
-        def has_no_missed_reload(role: str, host: str) -> bool:
-            """Return whether a role has no pending handlers on a host, from this or an earlier run.
-
-            Handlers may be pending if the role ran in the play that failed, or in a later one. A
-            role that did not run now keeps the state in which an earlier run left it.
-            """
-            failed_play = self._failed_in_play.get(host, self.play_count)
-            if role in self._last_play_of_role and self._last_play_of_role[role] >= failed_play:
-                return False
-            if (role, host) in self._roles_with_results:
-                return True
-            return host not in earlier_unfinished or role in earlier_unfinished[host]["finished"]
-
-        settled = {}
-        for role, hosts in due.items():
-            settled_hosts = [host for host in hosts if has_no_missed_reload(role.name, host)]
-            settled[role] = {host: hosts[host] for host in settled_hosts}
-        return settled
-
-    def add(self, event: Event) -> None:
-        """Update this record of the playbook's run with an event from Ansible.
-
-        The final recap clears the failures of hosts on which they were rescued or ignored. All
-        tasks of the site's custom playbooks count as one role, ``OWN_ROLE``.
-        """
-        if isinstance(event, PlayStarted):
-            self.play_count += 1
-        is_custom_stage = self.stage in stages.OWN_STAGES
-        if isinstance(event, ReadOutside):
-            self.outside_read = self.outside_read or event.what
-        if isinstance(event, Recap):
-            self.failed = [
-                failure for failure in self.failed if failure.host not in event.succeeded_hosts
-            ]
-        if isinstance(event, TaskStarted):
-            self._last_play_of_role[OWN_ROLE if is_custom_stage else event.task.role] = (
-                self.play_count
-            )
-        if isinstance(event, Result):
-            self._add_result(event, is_custom_stage=is_custom_stage)
-
-    def _add_result(self, event: Result, *, is_custom_stage: bool) -> None:
-        """Record a task's result: its role, the files it wrote, and failed or unfinished work.
-
-        A failure affects only its host (``host_only``) if that host itself is unreachable, or if
-        the task has the tag ``leaves_out``. A task tagged ``unfinished`` reports undone work in
-        lines of the form ``NODE: reason``.
-        """
-        task = event.task
-        # An included role counts as the role that includes it.
-        if is_custom_stage or task.role in self.roles:
-            self._current_role[event.host] = OWN_ROLE if is_custom_stage else task.role
-            self._roles_with_results.add((self._current_role[event.host], event.host))
-        if is_custom_stage and task.module == "synchronize":
-            self.outside_read = self.outside_read or "files with rsync"
-        if task.module in FILE_WRITING_MODULES:
-            role = self._current_role.get(event.host, "")
-            self.paths.setdefault((event.host, role), set()).update(event.paths)
-        if event.missed:
-            self.missed = True
-            self.incomplete.add(task.role)
-        if event.status is Status.CHANGED and _NETWORK_TAG in task.tags:
-            self.changed_network = True
-        if event.status.bad:
-            self._failed_in_play.setdefault(event.host, self.play_count)
-            message = event.message or ("its output is hidden (no_log)" if event.hidden else "")
-            unreachable = event.status is Status.UNREACHABLE
-            if unreachable and _SSH_FAILED in message and self.stage != PRECHECK:
-                ssh_errors = message.partition(_SSH_FAILED)[2]
-                message = _SSH_FAILED + explain(ssh_errors, "ssh ADDRESS")
-            host_only = not event.delegated if unreachable else _LEAVES_OUT_TAG in task.tags
-            self.failed.append(
-                Failure(self.stage, event.host, task.name, message, unreachable, host_only)
-            )
-        elif _UNFINISHED_TAG in task.tags and event.status is Status.OK:
-            for line in event.message.splitlines():
-                self.incomplete.add(task.role)
-                host, _, reason = line.partition(": ")
-                self.unfinished.append(Failure(self.stage, host, task.name, reason))

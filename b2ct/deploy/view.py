@@ -22,7 +22,7 @@ from b2ct.deploy.events import (
     Waiting,
 )
 from b2ct.deploy.reasons import Cause, DueRoles, is_fully_due
-from b2ct.deploy.run import Failure, StageEnd, View
+from b2ct.deploy.results import Failure, StageEnd
 from b2ct.text import debug
 from b2ct.text.console import human_time, say
 
@@ -72,6 +72,28 @@ class _HostProgress:
             if self.counts[status]:
                 parts.append(f"{self.counts[status]} {label.lower()}")
         return ", ".join(parts)
+
+
+class View:
+    """The base class of progress displays; it displays nothing itself."""
+
+    def stage(self, stage: str) -> None:
+        """Show that a stage begins."""
+
+    def event(self, event: Event) -> None:
+        """Show an event of the stage."""
+
+    def ended(self, stage_end: StageEnd) -> None:
+        """Show how the stage ended."""
+
+    def checked(self, failed: Sequence[Failure]) -> None:
+        """Show the checks that still fail after the last stage."""
+
+    def notes(self, notes: Sequence[str]) -> None:
+        """Show the notes of the whole run, at its end."""
+
+    def close(self) -> None:
+        """Remove the progress display from the terminal."""
 
 
 class LineView(View):

@@ -30,7 +30,7 @@ from b2ct.text.console import human_time, say
 from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
-    from b2ct.deploy.run import StageEnd
+    from b2ct.deploy.results import StageEnd
     from b2ct.deploy.session import Session
     from b2ct.verify import Check, Report
     from b2ct.verify.areas import Area

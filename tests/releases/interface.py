@@ -227,7 +227,7 @@ def runs() -> Iterator[str]:
 def reports() -> Iterator[str]:
     """Write the reports of the commands that need nodes, from examples."""
     from b2ct.clusters import drill, fencing, pair, pair_nodes, san, sbd
-    from b2ct.deploy import events, plan, plan_text, run, view
+    from b2ct.deploy import events, plan, plan_text, results, view
     from b2ct.lab import status as lab
     from b2ct.verify import formats, model
 
@@ -235,7 +235,7 @@ def reports() -> Iterator[str]:
     lines = view.Json(stream)
     lines.stage("x")
     lines.event(events.Result("x", events.Task("x"), events.Status.OK, 1))
-    lines.ended(run.StageEnd("x", 1, (run.Failure(*"xxxx"),)))
+    lines.ended(results.StageEnd("x", 1, (results.Failure(*"xxxx"),)))
     volume = pair_nodes.Volume(*"xxxx", mounted=True)
     node = pair.NodeStatus("x", links={"x": ""}, volumes={"x": volume}, units={"x": ""})
     member = sbd.SbdStatus("x", disks=(sbd.SbdDisk("x", 1, 1, {"x": ""}),))

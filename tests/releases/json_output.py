@@ -34,7 +34,7 @@ from b2ct.commands import _image, base, discover, prune, usb
 from b2ct.compat.aliases import with_old_keys
 from b2ct.deploy import events, plan_text, view
 from b2ct.deploy.plan import Plan, Risk, Unknown
-from b2ct.deploy.run import Failure, StageEnd
+from b2ct.deploy.results import Failure, StageEnd
 from b2ct.discover.record import ListedServer
 from b2ct.image.store import Image
 from b2ct.lab.status import LabStatus

@@ -23,7 +23,7 @@ from b2ct import data, load, verify
 from b2ct.commands import _workstation
 from b2ct.commands import deploy as deploy_command
 from b2ct.declarations.stages import STAGES
-from b2ct.deploy import lock, session, site_lock
+from b2ct.deploy import lock, locking, session, site_lock
 from b2ct.errors import B2ctError
 from b2ct.load import without
 from b2ct.maintain import site, work
@@ -133,7 +133,7 @@ class Wiring:
             (remove, "_prune_leftovers", lambda *_: []),
             (lock, "hold", lambda *_: contextlib.nullcontext()),
             (site_lock, "hold", lambda *_: contextlib.nullcontext("")),
-            (session, "warn_of_other_run", lambda *_: None),
+            (locking, "warn_of_other_run", lambda *_: None),
             (work, "say", self._on_progress),
             (_workstation, "require_setpriv", lambda: None),
             *((clients, name, f"client_{name}") for name in _USER_CLIENTS),

@@ -12,7 +12,8 @@ from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.deploy.run import Outcome, StageRunner
+from b2ct.deploy.results import Outcome
+from b2ct.deploy.run import StageRunner
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from b2ct.shared.node.network_drivers import NAT_BRIDGE
 from tests.support.deploy.deployed_site import (

@@ -13,7 +13,7 @@ from ansible.playbook.task import Task
 from ansible.plugins.loader import callback_loader
 
 from b2ct.declarations.stages import stage_roles
-from b2ct.deploy import receipts
+from b2ct.deploy import profiles, receipts
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from tests.support.deploy.fixtures import EMPTY_PLAYBOOK, ROOT, Run
 
@@ -188,4 +188,4 @@ def test_active_node_roles_get_receipts_only_on_both_nodes_together() -> None:
     roles = {role.name for stage in ("database", "opennebula") for role in stage_roles(stage)}
     for name in ("mariadb", "opennebula_frontend", "opennebula_objects"):
         assert name in roles
-        assert receipts._role_profile(name).together
+        assert profiles.role_profile(name).together

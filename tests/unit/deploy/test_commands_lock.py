@@ -88,7 +88,7 @@ def test_every_command_is_listed_as_locking_or_lock_free() -> None:
         name.strip() for names in LOCK_FREE_BY_REASON.values() for name in names.split(",")
     ]
     assert sorted(command_names(main)) == sorted([*LOCKING_COMMANDS, *lock_free]), (
-        "see b2ct.deploy.session.locked"
+        "see b2ct.deploy.locking.locked"
     )
 
 

@@ -345,7 +345,7 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
 
     missing = ("almalinux-9-cloud", "debian-13-cloud", "worker")
     monkeypatch.setattr("b2ct.deploy.session.missing_images", lambda *_: missing)
-    monkeypatch.setattr("b2ct.deploy.session.fetch_image", fetch)
+    monkeypatch.setattr("b2ct.deploy.images.fetch_image", fetch)
     result = b2ct("deploy")
     assert (result.exit_code, log_files(tmp_path)) == (2, [])
     assert "almalinux-9-cloud: here it would download almalinux-9-cloud\n" in result.output

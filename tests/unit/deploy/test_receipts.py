@@ -480,7 +480,7 @@ def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
 def test_new_b2ct_release_reruns_base_role_on_all_hosts(
     due_roles: Again, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("b2ct.deploy.receipts._release_fingerprint", lambda: ["0.2.0"])
+    monkeypatch.setattr("b2ct.deploy.receipts.release_fingerprint", lambda: ["0.2.0"])
     assert hosts_by_role(due_roles())["base/base"] == ALL_HOSTS
 
 
@@ -567,7 +567,7 @@ def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
     copy = tmp_path / "collection"
     for name in ("playbooks", "plugins", "roles"):
         shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for module in ("deploy.receipts", "declarations.roles"):
+    for module in ("deploy.profiles", "declarations.roles"):
         monkeypatch.setattr(f"b2ct.{module}.collection_folder", copy.joinpath)
     clear_role_caches()
     yield copy

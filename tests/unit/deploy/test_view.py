@@ -18,7 +18,7 @@ from b2ct.deploy.events import (
     TaskStarted,
     parse_event,
 )
-from b2ct.deploy.run import Failure, StageEnd
+from b2ct.deploy.results import Failure, StageEnd
 from b2ct.deploy.view import Json, LineView, LiveView, view
 
 STAGES = ("precheck", "base")

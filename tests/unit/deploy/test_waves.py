@@ -16,7 +16,7 @@ from b2ct.declarations import stages as real_stages
 from b2ct.deploy.events import PlayStarted, Result, Status, Task, TaskStarted
 from b2ct.deploy.playbook import forks_for
 from b2ct.deploy.reasons import Cause, Reason
-from b2ct.deploy.run import _PlaybookRun
+from b2ct.deploy.stage_run import StageRun
 from b2ct.deploy.waves import Waves
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from tests.support.deploy.receipts import ROOT, read
@@ -83,7 +83,7 @@ def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
     """
     role = real_stages.StageRole("base", "base", 0, "all")
     task = Task("Write", "base")
-    played = _PlaybookRun("base", roles=frozenset({"base"}))
+    played = StageRun("base", roles=frozenset({"base"}))
     for event in (
         *(PlayStarted("wave 1"), TaskStarted(task), Result("first", task, Status.CHANGED, 0)),
         *(PlayStarted("wave 2"), Result("second", Task("Gathering Facts"), Status.FAILED, 0)),
@@ -97,7 +97,7 @@ def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
 
 def test_file_of_included_role_is_credited_to_calling_role_of_same_host():
     """The included role "shared" writes /key on host a, just after a task of "node" on b."""
-    played = _PlaybookRun("opennebula", roles=frozenset({"front", "node"}))
+    played = StageRun("opennebula", roles=frozenset({"front", "node"}))
     for host, role, paths in (("a", "front", ()), ("b", "node", ()), ("a", "shared", ("/key",))):
         played.add(Result(host, Task("Any", role, "copy"), Status.OK, 0, paths=paths))
     assert played.paths[("a", "front")] == {"/key"}

@@ -19,7 +19,8 @@ from b2ct.deploy import playbook
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.events import Result, Status, Task
 from b2ct.deploy.receipts import Receipts
-from b2ct.deploy.run import StageRunner, View
+from b2ct.deploy.run import StageRunner
+from b2ct.deploy.view import View
 from b2ct.load import read_site
 from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor

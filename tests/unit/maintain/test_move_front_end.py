@@ -10,7 +10,8 @@ import shutil
 
 import pytest
 
-from b2ct.deploy.run import Outcome, StageRunner
+from b2ct.deploy.results import Outcome
+from b2ct.deploy.run import StageRunner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
 from tests.support.maintain.restore import (

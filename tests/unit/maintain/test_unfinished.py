@@ -10,8 +10,8 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.locking import locked
 from b2ct.deploy.receipts import Receipts
-from b2ct.deploy.session import locked
 from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work

@@ -18,7 +18,7 @@ import yaml
 from b2ct.deploy import playbook
 from b2ct.deploy.events import Event
 from b2ct.deploy.plan import Planner
-from b2ct.deploy.run import Outcome
+from b2ct.deploy.results import Outcome
 from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.support.doubles.oned.faults import Fault
