@@ -5,16 +5,13 @@ from __future__ import annotations
 import importlib
 import re
 import sys
-from copy import copy
-from typing import Any, NoReturn, cast
+from typing import Any, NoReturn
 
 import click
 
 from b2ct import __version__
 from b2ct.commands._mistyped import no_such_command
-from b2ct.commands._renamed import add_old_options
 from b2ct.commands._workstation import require_system
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
 from b2ct.shared.node.user_text import printable
 from b2ct.system.gc_tuning import collect_rarely
@@ -67,23 +64,17 @@ class LazyGroup(click.Group):
         return name, command, remaining_args
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the commands in the order in which an admin needs them, then the hidden ones."""
-        return [*COMMANDS, *plain_aliases(Kind.COMMAND)]
+        """Return the commands in the order in which an admin needs them."""
+        return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import and return a command; for a former name, return a hidden copy of its successor."""
-        if current_name := plain_aliases(Kind.COMMAND).get(cmd_name):
-            group, name = current_name.split()
-            alias = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
-            alias.name = cmd_name
-            alias.hidden = True
-            return alias
+        """Import and return a command."""
         if cmd_name not in COMMANDS:
             return None
         module = importlib.import_module(f"b2ct.commands.{COMMANDS[cmd_name]}")
         command: click.Command = module.command
         command.name = cmd_name
-        _prepare_command(command, cmd_name)
+        _set_short_help(command)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -109,16 +100,12 @@ class LazyGroup(click.Group):
             exit_with_error(error)
 
 
-def _prepare_command(command: click.Command, name: str) -> None:
-    """Add former option names and an untruncated short help to a command and its subcommands.
-
-    Lists of commands then show the whole first sentence of each command's help.
-    """
-    add_old_options(command, name)
+def _set_short_help(command: click.Command) -> None:
+    """Make lists of commands show the whole first sentence of each command's help."""
     command.short_help = command.get_short_help_str(sys.maxsize)
     if isinstance(command, click.Group):
-        for subcommand_name, subcommand in command.commands.items():
-            _prepare_command(subcommand, f"{name} {subcommand_name}")
+        for subcommand in command.commands.values():
+            _set_short_help(subcommand)
 
 
 def exit_with_error(error: B2ctError | MediaError | KeyboardInterrupt) -> NoReturn:

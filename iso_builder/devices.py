@@ -12,8 +12,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from iso_builder import aliases
-
 #: Mount points of the running system: a disk with one of them is never written to.
 SYSTEM_MOUNTS = frozenset(
     {"/", "/boot", "/boot/efi", "/efi", "/etc", "/home", "/opt", "/root", "/srv", "/usr", "/var"}
@@ -320,7 +318,3 @@ def _read_lines(path: Path) -> Iterable[str]:
         return path.read_text(errors="surrogateescape").splitlines()
     except OSError:
         return []
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-aliases.added_arguments(BlockDevice, "__init__", slot="", by_path=())

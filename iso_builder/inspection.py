@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from iso_builder import aliases, bootconfig
+from iso_builder import bootconfig
 from iso_builder.bootconfig import commandline
 from iso_builder.eltorito import (
     BootCatalog,
@@ -425,9 +425,3 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
             boot_methods=_boot_methods(parts),
             problems=tuple(problems),
         )
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-BootWay = BootMethod
-aliases.old_member(IsoReport, "ways", "boot_methods")
-aliases.old_argument(IsoReport, "__init__", "ways", "boot_methods")

@@ -174,7 +174,3 @@ def check_medium(image: Image, *, progress: Progress = silent) -> CheckState:
     expected = compute_implant(image, progress=progress)
     matches = implant.md5 == expected.md5 and implant.fragments in ("", expected.fragments)
     return CheckState.VALID if matches else CheckState.WRONG
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-sum_up = compute_implant

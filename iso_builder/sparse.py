@@ -202,7 +202,3 @@ def copy_and_sum(
     implant = digest.implant()
     write_all(part, implant.area(), area_offset(volume.descriptor))
     return implant
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-between = gaps_between

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from iso_builder import aliases
 from iso_builder.eltorito import InfoTable, info_table
 from iso_builder.fatread import FatFile
 from iso_builder.image import Extent, Image
@@ -301,8 +300,3 @@ def verify_against_base(iso: Path, base: Path, *, progress: Progress = silent) -
             unchanged=comparison.unchanged,
             problems=tuple(comparison.problems),
         )
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-aliases.old_member(FileChange, "is_meant", "is_expected")
-aliases.old_value(Change.BOOT, "own place noted anew")

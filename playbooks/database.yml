@@ -31,4 +31,4 @@
   tags: [database]
   roles:
     - role: b2ct.cloud.pair_pacemaker
-      tags: [pair_pacemaker, control_ha]
+      tags: [pair_pacemaker]

@@ -20,7 +20,7 @@
   tags: [ha]
   roles:
     - role: b2ct.cloud.pair_heartbeat
-      tags: [pair_heartbeat, heartbeat]
+      tags: [pair_heartbeat]
 
 - name: Set up failover with Pacemaker
   hosts: "{{ query('b2ct.cloud.nodes', 'pair_pacemaker') }}"
@@ -33,4 +33,4 @@
     - role: b2ct.cloud.cluster
       tags: [cluster]
     - role: b2ct.cloud.pair_pacemaker
-      tags: [pair_pacemaker, control_ha]
+      tags: [pair_pacemaker]

@@ -120,7 +120,7 @@
   tags: [opennebula]
   roles:
     - role: b2ct.cloud.pair_pacemaker
-      tags: [pair_pacemaker, control_ha]
+      tags: [pair_pacemaker]
 
 - name: Set up the hypervisors
   hosts: "{{ query('b2ct.cloud.nodes', 'hypervisor') }}"

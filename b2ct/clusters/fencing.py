@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from b2ct.clusters import sbd
 from b2ct.clusters.cluster import ClusterMembers
-from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
 from b2ct.shared.cluster_state import ClusterState
 from b2ct.shared.node.user_text import printable
@@ -65,7 +64,7 @@ class FenceStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return the status as JSON data."""
-        return with_old_keys("fence status", {**asdict(self), "good": not self.problems})
+        return {**asdict(self), "good": not self.problems}
 
     def as_text(self) -> str:
         """Return a line for each device, each member's SBD and each problem."""

@@ -11,7 +11,6 @@ from functools import cached_property
 from typing import Any, Final
 
 from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, parse_node_status, status_script
-from b2ct.compat.aliases import with_old_keys
 from b2ct.remote.liveness import FENCE_PROGRAM
 from b2ct.shared.node.programs import fence
 
@@ -54,7 +53,7 @@ class PairStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return the status as JSON data."""
-        report = {
+        return {
             "site": self.site,
             "engine": self.engine,
             "address": self.address,
@@ -63,7 +62,6 @@ class PairStatus:
             "problems": list(self.problems),
             "nodes": {node.name: asdict(node) for node in self.nodes},
         }
-        return with_old_keys("ha status", report)
 
     def as_text(self) -> str:
         """Return the state of both nodes and the pair's problems as text."""

@@ -10,7 +10,6 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
 from b2ct.clusters.cluster import ClusterMembers
-from b2ct.compat.aliases import with_old_keys
 from b2ct.model import San, SanDriver, Site, format_size
 from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
 from b2ct.shared.san import active_paths
@@ -59,7 +58,7 @@ class SanStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return the status as JSON data."""
-        return with_old_keys("san status", {**asdict(self), "good": not self.problems})
+        return {**asdict(self), "good": not self.problems}
 
     def as_text(self) -> str:
         """Return a line with each member's paths and usage, and a line for each problem."""

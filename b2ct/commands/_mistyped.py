@@ -10,7 +10,6 @@ from typing import Final
 import click
 
 from b2ct.commands._site_path import INVENTORIES
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.text.suggest import nearest
 
 #: Each b2ct command, and its names in other tools. A synonym can have a different meaning in each
@@ -29,6 +28,7 @@ _SYNONYMS: Final = {
     "status": "health state",
     "shutdown": "stop poweroff halt down",
     "startup": "poweron boot",
+    "backup list": "backups",
     "vault": "passwords secrets",
     "vault view": "show cat decrypt list",
     "vault create": "new init",
@@ -118,9 +118,8 @@ def _suggest_commands(unknown_name: str, group: str, ctx: click.Context) -> list
 
 
 def _subcommand_names(command: click.Command | None, ctx: click.Context) -> list[str]:
-    """Return the names of a group's subcommands, without the aliases of renamed commands."""
-    names = command.list_commands(ctx) if isinstance(command, click.Group) else []
-    return [name for name in names if name not in plain_aliases(Kind.COMMAND)]
+    """Return the names of a group's subcommands."""
+    return command.list_commands(ctx) if isinstance(command, click.Group) else []
 
 
 def _nested_commands(ctx: click.Context) -> Iterator[str]:

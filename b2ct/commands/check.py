@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import astuple, dataclass, field
 from functools import partial
 from pathlib import Path
@@ -12,12 +12,13 @@ from typing import Any
 import click
 
 from b2ct.commands._options import json_option, site_argument, vault_options
-from b2ct.errors import Fault, NewerFormatError, Note, Problem, ProblemsError
+from b2ct.data import SITE_CHECKS
+from b2ct.errors import B2ctError, Fault, NewerFormatError, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
 from b2ct.lab.settings import check_settings
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
 from b2ct.load.site import SITE_FILE
-from b2ct.load.variable_files import variable_notes
+from b2ct.load.variable_files import playbook_faults, variable_notes
 from b2ct.text.console import human_count
 
 EXIT_PROBLEMS = 2
@@ -96,6 +97,7 @@ def _check_site(site: Path, vault: VaultOptions) -> _Findings:
         findings.loaded = read_site(path)
         findings.add(findings.loaded.notes)
         findings.notes += age_notes(findings.loaded.site)
+        findings.add(playbook_faults(path.parent, findings.loaded.site))
         findings.add(variable_notes(path.parent, findings.loaded.site, vault))
     except NewerFormatError as error:
         return _Findings(problems=list(error.problems))
@@ -103,7 +105,10 @@ def _check_site(site: Path, vault: VaultOptions) -> _Findings:
         findings.problems += error.problems
         findings.add(error.faults)
     model = findings.loaded.site if findings.loaded else None
-    sibling_checks = [partial(check_vault, path.parent, model, vault)]
+    sibling_checks: list[Callable[[], Iterable[Note]]] = [
+        partial(check_vault, path.parent, model, vault),
+        partial(_check_own_checks, path.parent / SITE_CHECKS),
+    ]
     # A site file that is not named site.yml may be a draft, which lab.yml need not match.
     if path.name == SITE_FILE:
         sibling_checks.append(partial(check_settings, path, model))
@@ -113,6 +118,21 @@ def _check_site(site: Path, vault: VaultOptions) -> _Findings:
         except ProblemsError as error:
             findings.problems += error.problems
     return findings
+
+
+def _check_own_checks(folder: Path) -> list[Note]:
+    """Refuse retired names in the site's own checks, and note why a file cannot be used."""
+    if not folder.is_dir():
+        return []
+    from b2ct.verify.areas import areas
+
+    try:
+        areas([folder])
+    except ProblemsError:
+        raise
+    except B2ctError as error:
+        return [Note(str(folder), 0, error.message, error.hint)]
+    return []
 
 
 def _findings_as_json(findings: _Findings) -> dict[str, Any]:

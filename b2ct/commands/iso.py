@@ -14,7 +14,6 @@ from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, print_new_medium
 from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
-from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
@@ -134,7 +133,7 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = inspect_iso(iso, full=full, progress=progress)
     if as_json:
-        click.echo(json.dumps(with_old_keys("iso inspect", asdict(report)), indent=2, default=str))
+        click.echo(json.dumps(asdict(report), indent=2, default=str))
     else:
         click.echo("\n".join(_inspection_lines(report)))
     _fail_on_problems(iso, report.problems, "build it again, or download the base again")

@@ -11,7 +11,6 @@ from typing import Any, Final, Literal
 import yaml
 from pydantic import Field, ValidationError
 
-from b2ct.compat.old_names import Kind, old_names
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.model.types import Model
@@ -131,16 +130,13 @@ def role_declaration(role: str) -> Declaration | None:
 
 
 def role_inputs(role: str) -> frozenset[str]:
-    """Return the variables that a role reads: its arguments, their old names, and ``reads``.
+    """Return the variables that a role reads: its arguments and ``reads``.
 
     ``reads``, in the role's meta/b2ct.yml, lists the variables that it reads besides its own
     arguments.
     """
     declared = role_declaration(role)
-    former_names = (row.old for row in old_names(Kind.VARIABLE, role))
-    return frozenset(
-        {*arguments_by_role().get(role, ()), *former_names, *(declared.reads if declared else ())}
-    )
+    return frozenset({*arguments_by_role().get(role, ()), *(declared.reads if declared else ())})
 
 
 @cache

@@ -225,7 +225,7 @@ class DeployChecks:
             # The slow area is listed twice, once for each of its halves.
             batches = slow_areas, slow_areas, other_areas
             plan += [(target, batch) for batch in batches if batch]
-        limits = Limits(explain=False, old_checks=False, advice=False)
+        limits = Limits(explain=False, advice=False)
         results = run_areas(self._loaded.site, self._fleet, plan, limits, shared=sockets)
         checks = (check for result in results for check in result.checks)
         return [check for check in checks if check.outcome is Outcome.FAILED]

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from textwrap import indent
 
-from b2ct.compat.aliases import with_old_keys
 from b2ct.declarations.stages import PRECHECK
 from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.leftovers import report
@@ -103,7 +102,7 @@ def json_text(plan: Plan) -> str:
         "notes": plan.notes,
         **report.as_json(plan.leftovers, plan.not_searched),
     }
-    return json.dumps(with_old_keys("plan", document), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(document, indent=2, ensure_ascii=False) + "\n"
 
 
 def _change_as_json(change: Change) -> dict[str, object]:

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from operator import methodcaller
 from typing import Final
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.derived.lvs_resolved import lvs_members
 from b2ct.derived.pair import resolve_ha_pair
 from b2ct.inventory.roles import ROLE_SOURCES
@@ -104,23 +103,9 @@ def groups(site: Site) -> tuple[Group, ...]:
     servers of virtual IPs, and ``vm_network`` the nodes that the network with ``nat`` connects.
     ``batch`` is the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
     """
-    # A group's old name is its sibling, not its child, so that the new name's group_vars win.
-    old_names = plain_aliases(Kind.GROUP).items()
     host_groups = [Group(name, members(site)) for name, members in _MEMBERS_BY_GROUP.items()]
-    aliases = [
-        Group(old_name, _MEMBERS_BY_GROUP[new_name](site)) for old_name, new_name in old_names
-    ]
-    parent_groups = []
-    for parent, children in _CHILD_GROUPS.items():
-        child_aliases = [old_name for old_name, new_name in old_names if new_name in children]
-        parent_groups.append(Group(parent, (), (*children, *child_aliases)))
-    return (
-        *host_groups,
-        *aliases,
-        *parent_groups,
-        *_release_groups(site),
-        *_hardware_groups(site),
-    )
+    parent_groups = [Group(name, (), children) for name, children in _CHILD_GROUPS.items()]
+    return (*host_groups, *parent_groups, *_release_groups(site), *_hardware_groups(site))
 
 
 def _release_groups(site: Site) -> tuple[Group, ...]:

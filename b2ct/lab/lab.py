@@ -27,7 +27,6 @@ from b2ct.lab.running import LabDescription, RunningGuest
 from b2ct.remote.sudo import sudo_reader, sudo_refusal
 from b2ct.system.process import Deadline, Process, tied
 from b2ct.text import debug
-from iso_builder import aliases
 from iso_builder.progress import Progress
 
 #: Time limit for a boot, not counting the time that the VM waits for a CPU.
@@ -429,7 +428,3 @@ class Lab:
         if status != "OK":
             raise B2ctError(answer or "the lab's keeper gave no answer")
         return answer
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-aliases.old_argument(Lab, "run", "typed", "stdin")

@@ -11,7 +11,6 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.data import collection_folder
 from b2ct.derived.sources import PINNED_REPOS
 from b2ct.errors import B2ctError
@@ -67,8 +66,8 @@ def search_command(target: Target, fleet: Fleet, remove: list[str] | None = None
     """Return the shell command that lists a node's leftovers: what site.yml no longer has.
 
     It sends the search program with the variables that say what belongs on the node. Of lists that
-    hold secrets, only the names are sent. The HA pair's units are read from their old variable name
-    if that is set. With ``remove``, given as ``[kind, name]``, that leftover is also removed.
+    hold secrets, only the names are sent. With ``remove``, given as ``[kind, name]``, that
+    leftover is also removed.
     """
     site_data = {
         name: target.variables[name] for name in SENT_VARIABLES if name in target.variables
@@ -86,14 +85,7 @@ def search_command(target: Target, fleet: Fleet, remove: list[str] | None = None
             *_NAME_ONLY_LISTS[name],
         ]
     for role in {"pair_heartbeat", "pair_pacemaker"}.intersection(target.groups):
-        old_names = [
-            old_name
-            for old_name, new_name in plain_aliases(Kind.VARIABLE).items()
-            if new_name == f"{role}_units"
-        ]
-        site_data["pair_units"] = target.variables.get(
-            old_names[0], target.variables.get(f"{role}_units")
-        )
+        site_data["pair_units"] = target.variables.get(f"{role}_units")
     python = str(target.variables.get("ansible_python_interpreter", ""))
     program = script_of(collection_folder("plugins") / "module_utils/leftovers/search.py")
     request_json = json.dumps({"site": site_data, "remove": remove})

@@ -13,7 +13,6 @@ from typing import Any, Final
 import yaml
 
 from b2ct.check.report import short_list
-from b2ct.compat.old_names import Kind, old_names, plain_aliases
 from b2ct.declarations.roles import arguments_by_role
 from b2ct.errors import Fault, Note, Problem, ProblemsError
 from b2ct.inventory import Inventory, inventory
@@ -21,6 +20,7 @@ from b2ct.inventory.protections import HINT, dropped_protection
 from b2ct.load.vault_passwords import Vault, VaultOptions
 from b2ct.model import Site
 from b2ct.model.service import Secret
+from b2ct.shared import retired
 from b2ct.text.suggest import did_you_mean, nearest
 
 _GROUP_VARS: Final = "group_vars"
@@ -79,6 +79,17 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
     ]
 
 
+def playbook_faults(folder: Path, site: Site) -> Iterator[Fault]:
+    """Yield a fault for each retired group or variable that the site's own playbooks name."""
+    for name in (*site.site.playbooks.before, *site.site.playbooks.after):
+        file = folder / name
+        lines = file.read_text("utf-8", "replace").splitlines() if file.is_file() else []
+        for number, line in enumerate(lines, 1):
+            for word in _IDENTIFIER.findall(line.partition("#")[0]):
+                if word in retired.GROUPS or word in retired.VARIABLES:
+                    yield Fault(str(file), number, *retired.refusal(word))
+
+
 def plain_variables(folder: Path, owner: str, names: Collection[str]) -> dict[str, Any]:
     """Return those of ``names`` that the unencrypted files of a group or node set.
 
@@ -91,13 +102,36 @@ def plain_variables(folder: Path, owner: str, names: Collection[str]) -> dict[st
         if path := next(filter(Path.exists, paths), None):
             files = [file for file in _vars_files(path) if file.is_file()]
     for file in files:
-        with contextlib.suppress(OSError, yaml.YAMLError, ValueError, RecursionError):
-            raw = file.read_bytes()
-            if any(name.encode() in raw for name in names):
-                variables |= {
-                    name: value for _, name, value in _parse_variables(raw) if name in names
-                }
+        for _, name, value in _plain_settings(file, names):
+            variables[name] = value
     return variables
+
+
+def refuse_retired_names(folder: Path) -> None:
+    """Refuse retired names in the unencrypted group_vars and host_vars, with file and line.
+
+    The inventory plugin refuses them too, but Ansible buries its message among warnings.
+    """
+    problems = []
+    for path in sorted([*folder.glob(f"{_GROUP_VARS}/*"), *folder.glob(f"{_HOST_VARS}/*")]):
+        if _IGNORED_FILE.search(path.name):
+            continue
+        if path.stem in retired.GROUPS:
+            problems.append(Problem(str(path), 0, *retired.refusal(path.stem)))
+        for file in _vars_files(path):
+            for line, name, _ in _plain_settings(file, retired.VARIABLES):
+                problems.append(Problem(str(file), line, *retired.refusal(name)))
+    if problems:
+        raise ProblemsError(problems)
+
+
+def _plain_settings(file: Path, names: Collection[str]) -> list[tuple[int, str, Any]]:
+    """Return line, name and value of those of ``names`` that an unencrypted, valid file sets."""
+    with contextlib.suppress(OSError, yaml.YAMLError, ValueError, RecursionError):
+        raw = file.read_bytes()
+        if any(name.encode() in raw for name in names):
+            return [setting for setting in _parse_variables(raw) if setting[1] in names]
+    return []
 
 
 class _VarsReader:
@@ -112,16 +146,18 @@ class _VarsReader:
         self.identifier_counts: Counter[str] = Counter()
 
     def read(self, folder: Path, kind: str, members: Mapping[str, tuple[str, ...]]) -> None:
-        """Collect the variables in group_vars or host_vars, and note ignored or renamed files.
+        """Collect the variables in group_vars or host_vars, and note ignored files.
 
         ``kind`` is "group" or "node"; ``members`` maps each valid name to its hosts.
         """
-        aliases = plain_aliases(Kind.GROUP) if kind == "group" else {}
         for path in sorted(folder.iterdir()) if folder.is_dir() else ():
             if _IGNORED_FILE.search(path.name):
                 continue
             name = path.stem if path.suffix in VARIABLE_FILE_SUFFIXES else path.name
-            hosts = members.get(aliases.get(name, name))
+            if kind == "group" and name in retired.GROUPS:
+                self.notes.append(Fault(str(path), 0, *retired.refusal(name)))
+                continue
+            hosts = members.get(name)
             if hosts is None:
                 self._add_note(path, 0, *_unknown_owner_message(name, kind, members))
                 continue
@@ -132,9 +168,6 @@ class _VarsReader:
                 message = f"is ignored: Ansible reads only {file_ansible_reads.name}"
                 self.notes.append(Fault(str(path), 0, message, hint))
                 continue
-            if name in aliases:
-                message = f"the group {name} is now called {aliases[name]}"
-                self._add_note(path, 0, message, "the old name still works")
             for file in _vars_files(path):
                 self.settings += [
                     _VariableSetting(file, line, variable, value, kind == "group", hosts)
@@ -214,41 +247,26 @@ def _parse_variables(raw: bytes) -> list[tuple[int, str, Any]]:
 def _name_notes(
     settings: list[_VariableSetting], identifier_counts: Counter[str]
 ) -> Iterator[Note]:
-    """Yield notes on variables that have an outdated name, or look like a misspelt one.
+    """Yield notes on variables that have a retired name, or look like a misspelt one.
 
     A name is suspect if no role declares it, the admin's own files never use it
     (``identifier_counts``), and it resembles a role's variable or has a role's prefix.
     """
-    old_by_name = {old_name.old: old_name for old_name in old_names(Kind.VARIABLE)}
     declared = sorted(frozenset[str]().union(*arguments_by_role().values()))
-    prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *plain_aliases(Kind.ROLE)))
+    prefixes = tuple(f"{role}_" for role in (*arguments_by_role(), *retired.ROLES))
     use_counts = identifier_counts - Counter(setting.name for setting in settings)
     for setting in settings:
-        if old_name := old_by_name.get(setting.name):
-            message = (
-                f"{old_name.old} is now called {old_name.new}"
-                if old_name.new
-                else f"{old_name.old} is outdated"
-            )
-            hint = "the old name still works" if old_name.new else ""
-            yield Note(
-                str(setting.file),
-                setting.line,
-                message,
-                "; ".join(filter(None, (hint, old_name.note))),
-            )
+        if setting.name in retired.VARIABLES:
+            yield Fault(str(setting.file), setting.line, *retired.refusal(setting.name))
         elif setting.name not in declared and not use_counts[setting.name]:
             has_role_prefix = setting.name.startswith(prefixes)
             closest = nearest(
                 setting.name,
-                [*declared, *old_by_name],
+                [*declared, *retired.VARIABLES],
                 likeness=0.8 if has_role_prefix else _TYPO_SIMILARITY,
             )
             if closest is not None:
-                suggestion = closest
-                if closest in old_by_name and old_by_name[closest].new:
-                    suggestion = old_by_name[closest].new
-                hint = f"did you mean {suggestion!r}?"
+                hint = f"did you mean {retired.VARIABLES.get(closest, closest)!r}?"
             elif has_role_prefix:
                 hint = "docs/reference/roles.md says where the variables of the roles are listed"
             else:
@@ -262,21 +280,18 @@ def _override_notes(settings: list[_VariableSetting], site_inventory: Inventory)
     b2ct 0.2.0 ignored such variables, so they may change a running site unexpectedly. Nodes whose
     host_vars set the same variable are skipped, because that wins anyway.
     """
-    aliases = plain_aliases(Kind.VARIABLE)
     # A secret of the whole site counts too: b2ct 0.2.0 set it for single nodes.
     secrets = {
         name: value
         for name, value in site_inventory.site_variables.items()
         if isinstance(value, Secret)
     }
-    set_in_host_vars = {
-        (host, aliases.get(setting.name, setting.name))
-        for setting in settings
-        if not setting.is_group_var
-        for host in setting.hosts
-    }
+    set_in_host_vars: set[tuple[str, str]] = set()
     for setting in settings:
-        name = aliases.get(setting.name, setting.name)
+        if not setting.is_group_var:
+            set_in_host_vars.update((host, setting.name) for host in setting.hosts)
+    for setting in settings:
+        name = setting.name
         if name == "ansible_python_interpreter":  # b2ct's default, not a setting of site.yml
             continue
         overridden_hosts = []

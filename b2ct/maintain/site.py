@@ -178,7 +178,7 @@ class RunningSite:
             self.site,
             replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),
             tuple(areas),
-            verify.Limits(narrow=True, old_checks=False),
+            verify.Limits(narrow=True),
             shared=self.hosts.sockets,
         )
 

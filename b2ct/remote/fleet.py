@@ -22,6 +22,7 @@ from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
+from b2ct.load.variable_files import refuse_retired_names
 from b2ct.remote.connection import Connection
 from b2ct.remote.own_collection import own_collection_path
 from b2ct.text import debug
@@ -237,6 +238,7 @@ class _AnsibleInventory:
     """The inventory of a site and its variables, read with Ansible's own loaders."""
 
     def __init__(self, file: Path, vault: VaultOptions) -> None:
+        refuse_retired_names(file.parent)
         _set_up_ansible()
         from ansible.inventory.manager import InventoryManager
         from ansible.parsing.dataloader import DataLoader

@@ -196,7 +196,7 @@ def _run_verify(
     all_areas = verify.find_areas(running.loaded.path.parent, ())
     areas = tuple(area for area in all_areas if area.name not in _SKIPPED_AREAS)
     fleet = replace(running.fleet, targets=targets)
-    limits = verify.Limits(narrow=True, old_checks=False)
+    limits = verify.Limits(narrow=True)
     report = verify.verify(
         running.site, fleet, areas, limits, progress, shared=running.hosts.sockets
     )

@@ -13,7 +13,7 @@ further roles that may be needed to repair a check, as in ``ALSO = ("test_port b
 
 If the check still fails after those roles have run, the deployment fails, unless ``LATER`` or
 ``OF_OTHERS`` names it. ``LATER`` lists the checks that no deployment can make pass at once, and
-``OF_OTHERS`` those that need nodes which ``--limit`` may leave out. ``OF_HYPERVISORS`` lists the
+``OF_OTHERS`` those that need nodes which a deployment may leave out. ``OF_HYPERVISORS`` lists the
 checks that fail while a hypervisor is down; such a failure runs no role.
 
 A failure means that the site is broken, unless the check is listed in ``OUTSIDE`` (an outside party
@@ -32,10 +32,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.data import BUILTIN_CHECKS as BUILTIN_CHECKS  # noqa: PLC0414 - exported
 from b2ct.data import SITE_CHECKS as SITE_CHECKS  # noqa: PLC0414 - exported
-from b2ct.errors import B2ctError
+from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.shared import retired
 from b2ct.shared.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 
@@ -136,7 +136,8 @@ def _read_area(file: Path) -> Area:
     except (OSError, ValueError, SyntaxError) as error:
         raise B2ctError(f"cannot read the checks {file}: {error}") from None
     name = file.stem.removeprefix("test_")
-    constants = {"GROUPS": (), "UNITS": (), "ROLES": (name,)} | _read_constants(tree)
+    declared = _read_constants(tree)
+    constants = {"GROUPS": (), "UNITS": (), "ROLES": (name,)} | declared
     groups = _string_tuple(file, "GROUPS", constants["GROUPS"])
     if not groups:
         raise B2ctError(
@@ -145,6 +146,7 @@ def _read_area(file: Path) -> Area:
         )
     units = _string_tuple(file, "UNITS", constants["UNITS"])
     roles = _string_tuple(file, "ROLES", constants["ROLES"])
+    _refuse_retired_names(file, tree, roles if "ROLES" in declared else ())
     # A site's own check file may use one of these names for something else, as in LIMIT = 90.
     constants |= {
         constant: () for constant in _CAUSE_CONSTANTS if "test" not in repr(constants.get(constant))
@@ -153,21 +155,21 @@ def _read_area(file: Path) -> Area:
         _string_tuple(file, constant, constants.get(constant, ()))
         for constant in _CHECK_LIST_CONSTANTS
     )
-    area = Area(
-        name,
-        file,
-        _current_names(Kind.GROUP, groups),
-        units,
-        _current_names(Kind.ROLE, roles),
-        *check_lists,
-    )
+    area = Area(name, file, groups, units, roles, *check_lists)
     functions = (node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
     return replace(area, checks=tuple(name for name in functions if name.startswith("test")))
 
 
-def _current_names(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
-    """Replace the old names of renamed groups or roles with their current names."""
-    return tuple(plain_aliases(kind).get(name, name) for name in names)
+def _refuse_retired_names(file: Path, tree: ast.Module, roles: tuple[str, ...]) -> None:
+    """Refuse each string that names a retired group or variable, or a retired one of ``roles``."""
+    names = {*retired.GROUPS, *retired.VARIABLES, *retired.ROLES.keys() & roles}
+    problems = [
+        Problem(str(file), node.lineno, *retired.refusal(str(node.value)))
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Constant) and node.value in names
+    ]
+    if problems:
+        raise ProblemsError(problems)
 
 
 def _read_constants(tree: ast.Module) -> dict[str, object]:

@@ -17,7 +17,6 @@ from typing import Final
 from testinfra.host import Host
 
 from b2ct import __version__
-from b2ct.compat.old_names import successor_checks
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
@@ -45,9 +44,8 @@ class Limits:
 
     Set ``narrow`` when only some check files (areas) are selected: hosts that they do not apply to
     are then left out. Otherwise a host without checks is a failure. Without ``explain``, a failed
-    assertion does not show its values, and the checks start sooner. ``old_checks`` also runs
-    renamed checks under their former names, for programs that read the report. ``advice`` also runs
-    the slow checks that only warn.
+    assertion does not show its values, and the checks start sooner. ``advice`` also runs the slow
+    checks that only warn.
     """
 
     workers: int = 8
@@ -55,7 +53,6 @@ class Limits:
     explain: bool = True
     command_s: float = COMMAND_LIMIT_S
     host_s: float = HOST_LIMIT_S
-    old_checks: bool = True
     advice: bool = True
 
 
@@ -155,7 +152,6 @@ def run_areas(
                 host,
                 epoch,
                 explain=limits.explain,
-                old_checks=limits.old_checks,
                 advice=limits.advice,
                 share=(shard_index, shard_count),
             )
@@ -239,17 +235,10 @@ class _HostRun:
             backend.close()
 
     def result(self) -> HostResult:
-        """Return the host's result, with the duplicates of renamed checks kept separately.
-
-        A renamed check also runs under its former name, for programs that read the report. Those
-        results do not affect the verdict.
-        """
+        """Return the host's result."""
         target = self.target
-        old_checks = tuple(
-            check for check in self._checks if successor_checks(check.area, check.name)
-        )
-        checks = tuple(check for check in self._checks if check not in old_checks)
-        return HostResult(target.name, target.groups, target.connection.address, checks, old_checks)
+        checks = tuple(self._checks)
+        return HostResult(target.name, target.groups, target.connection.address, checks)
 
 
 def _worker_main(job: Job, pipe: Connection) -> None:

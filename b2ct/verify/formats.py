@@ -10,8 +10,6 @@ from dataclasses import asdict
 from textwrap import indent, shorten, wrap
 from xml.etree import ElementTree as Xml
 
-from b2ct.compat.aliases import with_old_keys
-from b2ct.compat.old_names import successor_checks
 from b2ct.leftovers import report as leftovers
 from b2ct.opennebula.trial.report import step_lines
 from b2ct.text.console import human_count, human_time
@@ -196,29 +194,23 @@ def json_text(report: Report) -> str:
                 "address": host.address,
                 "groups": host.groups,
                 "accepted": host.good,
-                "checks": [_check_as_json(check) for check in host.checks + host.old_checks],
+                "checks": [_check_as_json(check) for check in host.checks],
             }
             for host in report.hosts
         ],
         **leftovers.as_json(report.leftovers, report.not_searched),
         "reach": [asdict(reach) for reach in report.reach],
     }
-    return json.dumps(with_old_keys("verify", document), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(document, indent=2, ensure_ascii=False) + "\n"
 
 
 def _check_as_json(check: Check) -> dict[str, object]:
-    """Return a check's entry in the JSON report.
-
-    The entry under a renamed check's former name lists the current names in ``same_as``.
-    """
-    same_as = successor_checks(check.area, check.name)
+    """Return a check's entry in the JSON report."""
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
     row: dict[str, object] = {}
     for key, value in (asdict(check) | {"cause": cause}).items():
         if key != "host":
             row[key] = round(value, 3) if isinstance(value, float) else value
-    if same_as:
-        row["same_as"] = same_as
     return row
 
 
@@ -228,7 +220,7 @@ _XML_FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010
 
 def junit(report: Report) -> str:
     """Return the report as JUnit XML."""
-    cases = (check for host in report.hosts for check in host.checks + host.old_checks)
+    cases = (check for host in report.hosts for check in host.checks)
     root = Xml.Element("testsuites", {"name": report.site, **_junit_counts(cases)})
     for host in report.hosts:
         root.append(_junit_suite(host, report))
@@ -238,17 +230,16 @@ def junit(report: Report) -> str:
 
 def _junit_suite(host: HostResult, report: Report) -> Xml.Element:
     """Return the ``testsuite`` element of one host."""
-    cases = host.checks + host.old_checks
     suite = Xml.Element(
         "testsuite",
         {
             "name": host.host,
             "hostname": host.host,
             "timestamp": report.started_at.strftime("%Y-%m-%dT%H:%M:%S"),
-            **_junit_counts(cases),
+            **_junit_counts(host.checks),
         },
     )
-    for check in cases:
+    for check in host.checks:
         case = Xml.SubElement(
             suite,
             "testcase",

@@ -21,7 +21,7 @@ class Job:
     """The host under test (``target``), and the check files (``areas``) to run on it.
 
     ``host`` is testinfra's connection to it, ``fleet`` the whole inventory, and ``epoch`` the
-    verification's start time. :class:`b2ct.verify.engine.Limits` explains the three flags.
+    verification's start time. :class:`b2ct.verify.engine.Limits` explains the two flags.
     """
 
     site: Site
@@ -31,7 +31,6 @@ class Job:
     host: Host
     epoch: float
     explain: bool = True
-    old_checks: bool = True
     advice: bool = True
     #: (index, count): the checks are split into ``count`` equal shards, and this job runs one.
     share: tuple[int, int] = 0, 1

@@ -143,17 +143,12 @@ class Check:
 
 @dataclass(frozen=True)
 class HostResult:
-    """All checks of one host, in the order in which they ran.
-
-    ``old_checks`` repeat the renamed checks under their former names, for programs that read the
-    report. They do not affect the verdict.
-    """
+    """All checks of one host, in the order in which they ran."""
 
     host: str
     groups: tuple[str, ...]
     address: str
     checks: tuple[Check, ...]
-    old_checks: tuple[Check, ...] = ()
 
     def count(self, outcome: Outcome) -> int:
         """Return how many of the host's checks have this outcome."""

@@ -20,7 +20,6 @@ from typing import Any, Final, cast
 
 import pytest
 
-from b2ct.compat.old_names import successor_checks
 from b2ct.errors import B2ctError
 from b2ct.opennebula.trial.report import Step
 from b2ct.remote.connection import CommandTimeoutError, NotReachableError
@@ -220,17 +219,7 @@ class _ResultPlugin:
         return report
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """Keep only this job's shard of the checks.
-
-        A renamed check also exists under its former name. Those duplicates are dropped first,
-        unless the job asks for them.
-        """
-        if not self._job.old_checks:
-            items[:] = [
-                item
-                for item in items
-                if not successor_checks(self._areas[item.path].name, item.name)
-            ]
+        """Keep only this job's shard of the checks."""
         shard_index, shard_count = self._job.share
         start = shard_index * len(items) // shard_count
         end = (shard_index + 1) * len(items) // shard_count
@@ -313,16 +302,12 @@ class _ResultPlugin:
     def _reason_to_accept(self, area: Area, check: str) -> str:
         """Return site.yml's reason for accepting this check's failure, or "" if it has none.
 
-        A failure is never accepted after the connection to the host was lost. A check that runs
-        under its former name is also accepted by its current names.
+        A failure is never accepted after the connection to the host was lost.
         """
         if self._connection_error or not has_site(self._job.site):
             return ""
-        for name in (check, *successor_checks(area.name, check)):
-            ident = f"{area.name}.{name}"
-            if reason := self._job.site.verify.reason_to_accept(ident, self._job.target.name):
-                return reason
-        return ""
+        ident = f"{area.name}.{check}"
+        return self._job.site.verify.reason_to_accept(ident, self._job.target.name)
 
     def _failure_message(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
         """Turn a failed check's exception into a message for the admin.

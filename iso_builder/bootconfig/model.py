@@ -210,8 +210,3 @@ def kernel_lines(entries: Iterable[MenuEntry]) -> set[int]:
 def with_default(entry: MenuEntry, is_default: bool) -> MenuEntry:
     """Return a copy of the entry with ``is_default`` set as given."""
     return replace(entry, is_default=is_default)
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-plain = printable_title
-superfluous = duplicate_checks

@@ -11,6 +11,7 @@ from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 from ansible.release import __version__
+from ansible_collections.b2ct.cloud.plugins.module_utils import retired
 from ansible_collections.b2ct.cloud.plugins.module_utils.node import passwords
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.ssh_errors import diagnose
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
@@ -68,6 +69,9 @@ class ActionModule(ActionBase):
         self._low_level_execute_command("true", sudoable=False)  # opens the connection
         result["clock"] = self._measure_clock_offset()
         yield from ansible_version_problems(__version__, self._options)
+        for variable in retired.VARIABLES:
+            if variable in task_vars:
+                yield problem(*retired.refusal(variable))
         python = task_vars.get("ansible_python_interpreter")
         interpreters = [python] if python and not str(python).startswith("auto") else _PYTHONS
         lookup_command = " || ".join(f"command -v {name}" for name in interpreters)

@@ -30,8 +30,6 @@ from typing import Any
 
 from ansible.plugins.callback import CallbackBase
 
-from b2ct.compat.aliases import with_old_keys
-
 #: Module arguments that say what is changed; no other argument is included in events.
 _REPORTED_ARGUMENTS = ("dest", "path", "name", "unit", "state", "enabled", "src", "key", "regexp")
 _MAX_DIFF_CHARS = 200_000
@@ -164,7 +162,7 @@ class CallbackModule(CallbackBase):
                 for item_result in _loop_items(result_data)
                 if item_result.get("changed") or status not in {"changed"}
             ]
-        self._write_event(**with_old_keys(self.CALLBACK_NAME, event))
+        self._write_event(**event)
 
     def _write_event(self, **event: Any) -> None:  # noqa: ANN401
         """Write an event as one line of JSON; stop writing once the reader has gone."""

@@ -24,9 +24,9 @@ description:
     P(b2ct.cloud.shared#lookup). Playbooks get the value; C(ansible-inventory) shows the call.
   - Adds the variables of the C(vault.yml) beside the C(site.yml) to the group C(all) when Ansible
     has a vault password. Without one they stay undefined, and a warning is shown.
-  - C(group_vars) and C(host_vars) beside the C(site.yml) override what this plugin sets, also under
-    the name that a group or variable had in an earlier release. C(group_vars) beside a playbook
-    do not override its host variables.
+  - C(group_vars) and C(host_vars) beside the C(site.yml) override what this plugin sets.
+    C(group_vars) beside a playbook do not override its host variables.
+  - A retired variable or group is refused with the name of its successor.
   - An override that drops entries of a protective list, such as bans or quotas, is refused.
 author:
   - The b2ct maintainers
@@ -92,6 +92,7 @@ from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.release import __version__
 from ansible.utils.unsafe_proxy import wrap_var
 from ansible.vars.plugins import get_vars_from_inventory_sources
+from ansible_collections.b2ct.cloud.plugins.module_utils import retired
 
 try:
     from ansible.template import trust_as_template
@@ -103,7 +104,6 @@ except ImportError:  # before 2.19
 
 
 try:
-    from b2ct.compat.old_names import Kind, plain_aliases
     from b2ct.errors import B2ctError, ProblemsError
     from b2ct.image.local import local_files
     from b2ct.inventory import Inventory, Secret, needed_secrets, protections
@@ -223,10 +223,12 @@ class InventoryModule(BaseInventoryPlugin):
             raise AnsibleParserError(f"{error.message}; {error.hint}") from None
         self._add_groups(site_inventory)
         overrides = functools.cache(functools.partial(self._overrides, path))
-        self._refuse_dropped_protections(full_inventory, overrides)
+        self._refuse_retired_groups(Path(path).parent)
+        self._refuse_unsafe_overrides(full_inventory, overrides)
         for folder in sorted(_other_variable_folders(path)):
             other_overrides = functools.partial(self._overrides, str(folder))
-            self._refuse_dropped_protections(full_inventory, other_overrides, f"{folder}/")
+            self._refuse_retired_groups(folder)
+            self._refuse_unsafe_overrides(full_inventory, other_overrides, f"{folder}/")
         self._set_variables(site_inventory, overrides)
         if loaded.hazards:  # for the precheck, because other commands must still work
             hazards = [
@@ -252,10 +254,17 @@ class InventoryModule(BaseInventoryPlugin):
             for child in group.children:
                 self.inventory.add_child(group.name, child)
 
-    def _refuse_dropped_protections(
+    def _refuse_retired_groups(self, folder: Path) -> None:
+        """Raise an error if group_vars has a file or folder for a retired group."""
+        for name in retired.GROUPS:
+            if files := self.loader.find_vars_files(str(folder / "group_vars"), name):
+                message, remedy = retired.refusal(name)
+                raise AnsibleParserError(f"{os.fsdecode(files[0])}: {message}; {remedy}")
+
+    def _refuse_unsafe_overrides(
         self, site_inventory: Inventory, overrides: _Overrides, folder: str = ""
     ) -> None:
-        """Raise an error if group_vars or host_vars replace a protective list with another one."""
+        """Raise an error if group_vars or host_vars use a retired name, or drop a protection."""
         owners = [(f"group_vars/{name}", group) for name, group in self.inventory.groups.items()]
         members = site_inventory.members()
         for name in site_inventory.host_variables:
@@ -263,32 +272,25 @@ class InventoryModule(BaseInventoryPlugin):
         for file, owner in owners:
             hosts = members.get(owner.name, ()) if file.startswith("group_vars") else [owner.name]
             for name, value in overrides(owner).items():
+                if name in retired.VARIABLES:
+                    raise AnsibleParserError(f"{folder}{file}: {'; '.join(retired.refusal(name))}")
                 if message := protections.dropped_protection(site_inventory, hosts, name, value):
                     raise AnsibleParserError(f"{folder}{file}: {message}; {protections.HINT}")
 
     def _set_variables(self, site_inventory: Inventory, overrides: _Overrides) -> None:
         """Set the site's variables, except those that the admin overrides in group_vars.
 
-        Ansible ranks an inventory's host variables above all group_vars. An override of a renamed
-        variable applies under both its old and its new name.
+        Ansible ranks an inventory's host variables above all group_vars.
         """
         # Braces in a site file are plain text, never templates.
         for key, value in site_inventory.site_variables.items():
             self.inventory.set_variable("all", key, _for_ansible(value))
-        aliases = plain_aliases(Kind.VARIABLE)
         for name, variables in site_inventory.host_variables.items():
             host = self.inventory.hosts[name]
             group_overrides = set[str]().union(*map(overrides, host.get_groups()))
             for key, value in variables.items():
                 if key not in group_overrides:
                     host.set_variable(key, _for_ansible(value))
-            for old_name, new_name in aliases.items():
-                nearest = {old_name, new_name} & overrides(host).keys() or group_overrides
-                if old_name in nearest and new_name not in nearest:
-                    host.set_variable(new_name, trust_as_template(f"{{{{ {old_name} }}}}"))
-                elif new_name in nearest:
-                    # Otherwise the role would adopt the value of the old name.
-                    host.set_variable(old_name, trust_as_template(f"{{{{ {new_name} }}}}"))
 
     def _overrides(self, path: str, entity: Any) -> dict[str, Any]:  # noqa: ANN401
         """Return the variables set in a group's group_vars or a host's host_vars."""

@@ -15,7 +15,7 @@ description:
   - Every play of this collection selects its hosts with this lookup, so it leaves other hosts
     alone, even in a group such as C(database).
   - In the C(hosts) of a play, the lookup fails if the inventory has no nodes, or if Ansible could
-    not read a C(site.yml) among its sources.
+    not read a C(site.yml) among its sources. It also fails if a node is in a retired group.
 options:
   _terms:
     description:
@@ -49,6 +49,7 @@ from typing import Any
 from ansible import context
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
+from ansible_collections.b2ct.cloud.plugins.module_utils import retired
 
 _NODES_GROUP = "b2ct_nodes"
 _ROLE_GROUPS = ("control", "hypervisor", "cache")
@@ -73,6 +74,13 @@ def _refuse_unread_site(sources: Iterable[str]) -> None:
             raise AnsibleLookupError(f"Ansible could not read {file}; run: b2ct check {file}")
 
 
+def _refuse_retired_groups(groups: Mapping[str, Sequence[str]], nodes: Iterable[str]) -> None:
+    """Raise an error if a node is in a retired group, which no play selects."""
+    for name in retired.GROUPS:
+        if set(groups.get(name, ())).intersection(nodes):
+            raise AnsibleLookupError("; ".join(retired.refusal(name)))
+
+
 class LookupModule(LookupBase):
     """Selects b2ct's nodes from the inventory's groups."""
 
@@ -82,6 +90,8 @@ class LookupModule(LookupBase):
         has_nodes_group = _NODES_GROUP in groups
         nodes = _members(groups, [_NODES_GROUP] if has_nodes_group else _ROLE_GROUPS)
         is_for_play = "inventory_hostname" not in variables
+        if is_for_play:
+            _refuse_retired_groups(groups, nodes)
         if is_for_play and not has_nodes_group:
             _refuse_unread_site(variables.get("ansible_inventory_sources", ()))
         # ansible-lint checks the syntax without an inventory.

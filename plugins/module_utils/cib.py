@@ -23,8 +23,8 @@ def merged(cib: str, requested: Mapping[str, Any]) -> str:
     """Return a CIB's ``configuration`` element with the requested elements merged into it.
 
     ``requested`` has cluster properties, resource defaults, resources, constraints and fencing
-    levels; ``absent`` lists the IDs to remove. Requested levels replace all old levels of their
-    node. Everything else in the CIB (Pacemaker's XML configuration) is kept.
+    levels. Requested levels replace all old levels of their node. Everything else in the CIB
+    (Pacemaker's XML configuration) is kept.
     """
     root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
     configuration = root if root.tag == "configuration" else root.find("configuration")
@@ -58,8 +58,6 @@ def merged(cib: str, requested: Mapping[str, Any]) -> str:
                 topology.remove(old_level)
         for level in levels:
             _replace_or_add(topology, level)
-    for name in requested.get("absent") or ():
-        _remove_by_id(configuration, name)
     _sort_sections(configuration)
     return ET.tostring(configuration, encoding="unicode")
 

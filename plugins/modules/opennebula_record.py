@@ -29,15 +29,10 @@ options:
         keys C(users), C(networks), C(acls) and so on. Their attributes are not needed.
     type: dict
     required: true
-  vlan_ids:
-    description: The VLAN ID of each network in O(objects), or an empty text.
-    type: list
-    elements: str
-    default: []
   network_attributes:
     description:
       - The attributes C(VLAN_ID), C(PHYDEV) and C(BRIDGE) of each network in O(objects), as far as
-        it has them. Replaces O(vlan_ids).
+        it has them.
     type: list
     elements: dict
     default: []
@@ -192,7 +187,6 @@ def main() -> None:
     """
     options = {
         "objects": {"type": "dict", "required": True},
-        "vlan_ids": {"type": "list", "elements": "str", "default": []},
         "network_attributes": {"type": "list", "elements": "dict", "default": []},
         "moment": {"type": "str", "choices": ["before", "after"], "required": True},
         **{key: option for key, option in CONNECTION_OPTIONS.items() if key != "state"},
@@ -207,9 +201,7 @@ def main() -> None:
             raise OneError(
                 f"objects has the key {unknown_keys[0]!r}", f"known are {', '.join(OBJECT_LISTS)}"
             )
-        vlans = [{"VLAN_ID": vlan} if vlan else {} for vlan in params["vlan_ids"]]
-        attributes_by_network = params["network_attributes"] or vlans
-        for network, attributes in zip(lists.get("networks", ()), attributes_by_network):
+        for network, attributes in zip(lists.get("networks", ()), params["network_attributes"]):
             network.setdefault("attributes", {}).update(attributes)
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]

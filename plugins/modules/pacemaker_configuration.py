@@ -63,11 +63,6 @@ options:
     type: list
     elements: dict
     default: []
-  absent:
-    description: IDs of elements to remove.
-    type: list
-    elements: str
-    default: []
   members:
     description: Members on which cloned resources must run; those that are online if empty.
     type: list
@@ -295,7 +290,6 @@ def main() -> None:
             "resource_defaults": {"type": "dict", "default": {}},
             **{name: {"type": "list", "elements": "dict", "default": []} for name in list_options},
             "secrets": {"type": "dict", "default": {}, "no_log": True},
-            "absent": {"type": "list", "elements": "str", "default": []},
             "members": {"type": "list", "elements": "str", "default": []},
             "optional": {"type": "list", "elements": "str", "default": []},
             "wait": {"type": "int", "default": 600},
@@ -303,7 +297,7 @@ def main() -> None:
         supports_check_mode=True,
     )
     cluster = PacemakerCluster(module)
-    cib_options = ("properties", "resource_defaults", "absent", *list_options)
+    cib_options = ("properties", "resource_defaults", *list_options)
     requested = with_secrets(
         {name: module.params[name] for name in cib_options}, module.params["secrets"]
     )

@@ -28,7 +28,7 @@ _ALIASES = {
 }
 #: Data files and lists of names. They mention other files, but never run them.
 _INERT_FILES = re.compile(
-    r"tests/(golden|releases/\d|changed|contract/test_changed)|roles/\w+/meta/(arg|b2ct)|b2ct/compat/old_names|[^/]+$"
+    r"tests/(golden|releases/\d|changed|contract/test_changed)|roles/\w+/meta/(arg|b2ct)|[^/]+$"
     r"|\.(ci|github)/|meta/|.*\.(md|txt|svg|png|xz)$"
 )
 #: A name shared by more files than this, such as main.yml, does not identify any of them.

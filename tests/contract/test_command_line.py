@@ -16,7 +16,6 @@ from click.testing import CliRunner
 from b2ct.cli import GROUPS, main
 from b2ct.commands._duration import Duration
 from b2ct.commands._site import host_pattern
-from b2ct.compat.old_names import Kind, OldName, old_names
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from tests.support.project.command_line import COMMANDS, VISIBLE_PARAMETERS
@@ -174,49 +173,6 @@ def test_duration_parses_units_and_rejects_invalid_or_out_of_range() -> None:
     for text in ("", "0", "-5", "0m", "nan", "m", "1:30", "1h30", "10ms", "2 months", "9s", "2d"):
         with pytest.raises(click.BadParameter, match="is not"):
             parse_duration(text)
-
-
-#: The arguments that a command requires after SITE, if any.
-REQUIRED_ARGS = {
-    "rotate": ["host-keys"],
-    "node remove": ["node1"],
-    "install": ["node1"],
-    "evacuate": ["a"],
-    "usb write": ["stick"],
-    "vm export": ["1", "-o", "a.ova"],
-}
-
-
-@pytest.mark.parametrize(
-    "row", [row for row in old_names(Kind.OPTION) if row.new], ids=lambda row: row.within + row.old
-)
-def test_old_option_name_still_works_but_is_hidden_from_help(row: OldName) -> None:
-    """The old and the new name parse to the same parameters, which differ from the defaults.
-
-    ``row.within`` is the command, and 77 and 88 are arbitrary values. The new name NODE stands for
-    a positional argument, so only its value is passed.
-    """
-    argv = [row.within, EXAMPLE, *REQUIRED_ARGS.get(row.within, ())]
-    (option,) = (param for param in COMMANDS[row.within].params if row.old in param.opts)
-    values = [[]] if option.is_flag else [["77"], ["88"]][: 1 + option.multiple]
-    old_params, new_params = (
-        parse_params(*argv, *(arg for value in values for arg in (name, *value) if arg != "NODE"))
-        for name in (row.old, row.new)
-    )
-    assert old_params == new_params != parse_params(*argv)
-    assert row.old not in re.findall(OPTION, help_of(row.within))
-
-
-def test_old_node_options_work_but_not_with_positional_nodes() -> None:
-    """``--limit`` and ``--node`` are the deprecated forms of the NODE argument.
-
-    The last ``--limit`` wins, and an empty one sets no limit. An empty ``--node`` is kept.
-    """
-    assert parse_params("deploy", EXAMPLE, "--limit", "a", "--limit", "b")["nodes"] == ("b",)
-    assert parse_params("deploy", EXAMPLE, "--limit", "")["nodes"] == ()
-    assert parse_params("rotate", EXAMPLE, "host-keys", "--node", "")["nodes"] == ("",)
-    with pytest.raises(click.UsageError, match="either NODE or --limit"):
-        parse_params("deploy", EXAMPLE, "a", "--limit", "b")
 
 
 def test_host_pattern_joins_nodes_and_rejects_unknown_names() -> None:

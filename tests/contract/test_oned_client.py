@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from ansible_collections.b2ct.cloud.plugins.filter.with_oned_client import with_oned_client
 
 from b2ct.shared.node import packing
 
@@ -65,18 +64,3 @@ def test_node_package_needs_only_the_standard_library(tmp_path: Path) -> None:
     for name in (module.partition(".")[2] for module in modules if module.count(".") == 2):
         program = f"{packing.inline(name)}\nfrom b2ct_node.{name} import main"
         subprocess.run(python, input=program, text=True, check=True)
-
-
-def test_with_oned_client_filter_embeds_client_in_a_user_program() -> None:
-    """The filtered program runs without any installed package (``-I -S``).
-
-    It prints the same as the unfiltered one, which imports the client from the collection.
-    """
-    names = "Client, OneError, RefusedError, number_of, text_of"
-    program = (
-        "from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import"
-        f" {names}\nprint(Client(login='ada:x').user, len([{names}]))"
-    )
-    for options, text in ((["-I", "-S"], with_oned_client(program)), ([], program)):
-        argv = [sys.executable, *options, "-"]
-        assert subprocess.check_output(argv, input=text, text=True) == "ada 5\n"

@@ -202,7 +202,7 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     )
     environment["XDG_STATE_HOME"] = str(tmp_path / "state")
     environment["B2CT_LOCK_FILE"] = str(tmp_path / "lock")
-    output = run_b2ct("deploy", str(local_site), "--stage", "precheck", "--limit", "cache1")
+    output = run_b2ct("deploy", str(local_site), "--stage", "precheck", "cache1")
     assert "precheck: done in " in output
     (log,) = (tmp_path / "state").rglob("deploy-*.log")
     assert (

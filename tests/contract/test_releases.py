@@ -1,6 +1,6 @@
-"""The interface of each earlier release, and the files that users created with it, still work.
+"""The last release's interface still works, and the files that any release's users made open.
 
-To add a release, see docs/developers/working-on-b2ct.md, Releases and old names. The passwords
+To add a release, see docs/developers/working-on-b2ct.md, Releases. The passwords
 and keys in tests/releases protect nothing.
 """
 
@@ -26,9 +26,24 @@ from tests.support.node.node_programs import install_program
 
 pytestmark = pytest.mark.integration
 
+RELEASED_INTERFACE = stored(HERE / "interface.txt")
 INTENDED_REMOVALS = stored(HERE / "corrections.txt")
-SITES = sorted(HERE.glob("*/sites/*"))
+#: The sites that use retired names, and for each file the text that its refusal asks to replace.
+RETIRED_NAMES = {
+    HERE / "0.1.0/sites/ha2": {
+        "group_vars/all.yml": ("heartbeat_secure_logging", "pair_heartbeat_secure_logging"),
+        "group_vars/ha_heartbeat.yml": ("ha_heartbeat", "pair_heartbeat"),
+        "host_vars/control1.yml": ("heartbeat_deadtime", "pair_heartbeat_deadtime"),
+        "host_vars/control2.yml": ("heartbeat_deadtime", "pair_heartbeat_deadtime"),
+    },
+    HERE / "0.1.0/sites/ha2p": {
+        "group_vars/all.yml": ("control_ha_", "pair_pacemaker_"),
+        "group_vars/ha_pacemaker.yml": ("ha_pacemaker", "pair_pacemaker"),
+    },
+}
+SITES = sorted(set(HERE.glob("*/sites/*")) - RETIRED_NAMES.keys())
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+since_renaming = pytest.mark.parametrize("release", RELEASES[1:], ids=lambda path: path.name)
 
 
 @pytest.fixture(scope="module")
@@ -50,20 +65,38 @@ def test_current_version_is_higher_than_each_release(release: Path) -> None:
     )
 
 
-@each_release
-def test_released_interface_is_still_offered(release: Path, current_interface: set[str]) -> None:
-    """Each command, option or variable in a release's interface.txt must still exist."""
-    released = stored(release / "interface.txt")
-    assert released
-    assert sorted(released - current_interface - INTENDED_REMOVALS) == [], (
-        "keep it: see b2ct/compat/old_names.py"
+def test_released_interface_is_still_offered(current_interface: set[str]) -> None:
+    """Each command, option or variable in interface.txt must still exist."""
+    assert RELEASED_INTERFACE
+    assert sorted(RELEASED_INTERFACE - current_interface - INTENDED_REMOVALS) == [], (
+        "keep it, unless users gain from the break: see docs/developers/working-on-b2ct.md"
     )
 
 
 def test_corrections_list_only_released_items_that_are_gone(current_interface: set[str]) -> None:
     """corrections.txt (``INTENDED_REMOVALS``) lists the deliberate breaks; none may be stale."""
-    released = {line for release in RELEASES for line in stored(release / "interface.txt")}
-    assert INTENDED_REMOVALS - (released - current_interface) == set()
+    assert INTENDED_REMOVALS - (RELEASED_INTERFACE - current_interface) == set()
+
+
+@pytest.mark.parametrize("released", RETIRED_NAMES, ids=lambda path: path.name)
+def test_site_with_retired_names_opens_and_works_once_they_are_replaced(
+    released: Path, tmp_path: Path
+) -> None:
+    release = released.parents[1]
+    site = Path(shutil.copytree(released, tmp_path / released.name))
+    assert run_b2ct(release, "show", site).exit_code == 0
+    refused = run_b2ct(release, "plan", site)
+    assert (refused.exit_code, "is now called pair_" in refused.output) == (2, True), refused.output
+    problems = json.loads(run_b2ct(release, "check", site, "--json").stdout)["problems"]
+    messages = {problem["file"]: problem["message"] for problem in problems}
+    for name, (old, new) in RETIRED_NAMES[released].items():
+        assert f"is now called {new}" in messages[str(site / name)]
+        text = (site / name).read_text()
+        (site / name).unlink()
+        (site / name.replace(old, new)).write_text(text.replace(old, new))
+    assert run_b2ct(release, "check", site).exit_code == 0
+    (target,) = fleet(site / "site.yml", ("control1",), VaultOptions()).targets
+    assert target.variables["base_updates"] is False
 
 
 @pytest.mark.parametrize("site", SITES, ids=lambda path: f"{path.parts[-3]}-{path.name}")
@@ -93,13 +126,11 @@ def test_released_oemdrv_media_can_be_inspected(
     assert "OEMDRV" in result.stdout
 
 
-@each_release
+@since_renaming
 def test_group_vars_and_host_vars_of_released_site_still_apply(release: Path) -> None:
-    """The stored site sets the first two; ``heartbeat_address`` is a deprecated variable."""
     (target,) = fleet(release / "sites/ha2/site.yml", ("control1",), VaultOptions()).targets
     assert target.variables["pair_heartbeat_deadtime"] == 45
     assert target.variables["base_updates"] is False
-    assert target.variables["heartbeat_address"] == "10.77.0.5/24", "own playbooks read it"
 
 
 def test_group_vars_override_user_passwords_from_the_vault(tmp_path: Path) -> None:
@@ -110,18 +141,7 @@ def test_group_vars_override_user_passwords_from_the_vault(tmp_path: Path) -> No
     assert target.variables["opennebula_objects_user_passwords"] == {"belle": "x"}
 
 
-def test_old_variable_in_group_vars_does_not_override_host_value(tmp_path: Path) -> None:
-    """The host_vars set ``pair_heartbeat_deadtime`` to 45, which must beat the group's 30.
-
-    The role copies the old variable to the new one, so the old one must carry the winning value.
-    """
-    site = Path(shutil.copytree(HERE / "0.2.0/sites/ha2", tmp_path / "ha2"))
-    (site / "group_vars/ha.yml").write_text("heartbeat_deadtime: 30\n")
-    (target,) = fleet(site / "site.yml", ("control1",), VaultOptions()).targets
-    assert int(target.variables["heartbeat_deadtime"]) == 45
-
-
-@each_release
+@since_renaming
 def test_custom_checks_of_released_site_still_pass(release: Path, tmp_path: Path) -> None:
     """``mine`` and ``pair`` are the admin's own check modules, stored with the release's site."""
     site = Path(shutil.copytree(release / "sites/ha2", tmp_path / "ha2"))

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.compat.old_names import Kind, old_names, plain_aliases
 from b2ct.declarations import roles
 from b2ct.declarations.stages import STAGES, playbook
 from b2ct.errors import B2ctError
@@ -22,7 +21,7 @@ from tests.contract.role_text import RoleUsage, scan_role
 pytestmark = pytest.mark.filterwarnings("ignore:invalid escape sequence")
 
 ROOT = Path(__file__).resolve().parents[2]
-ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE)))
+ROLES = sorted(path.name for path in (ROOT / "roles").iterdir())
 #: Roles that depend less on other hosts than a scan suggests. Their meta/b2ct.yml gives the reason.
 HOSTS_OVERRIDES = {
     "base": "alone",
@@ -52,7 +51,6 @@ def settable_variables() -> frozenset[str]:
         example.site_variables,
         *example.host_variables.values(),
         *roles.arguments_by_role().values(),
-        (row.old for row in old_names(Kind.VARIABLE)),
     )
 
 

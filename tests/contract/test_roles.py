@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
 from tests.support.project.role_tasks import ROOT, tasks_of_role
@@ -81,7 +80,6 @@ def test_options_have_type_description_prefix_and_default(role: str) -> None:
         name
         for name, spec in role_options(role).items()
         if name not in role_defaults(role) and not spec.get("required")
-        if name not in {row.old for row in old_names(Kind.VARIABLE)}
     ]
     assert without_default == [], "neither a default nor required: what does the role do without?"
 

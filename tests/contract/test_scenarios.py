@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from tests.containers import el, runner, verify
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import admin_public_key
@@ -39,7 +38,7 @@ def test_every_role_runs_in_a_scenario_except_lab_only_roles() -> None:
     roles_per_scenario = [
         active_roles(folder / "converge.yml", folder / "inventory") for folder in folders
     ]
-    roles = {path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE))
+    roles = {path.name for path in (ROOT / "roles").iterdir()}
     assert roles - with_included_roles(set().union(*roles_per_scenario)) == set(LAB_ONLY_ROLES)
 
 

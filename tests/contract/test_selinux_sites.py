@@ -22,8 +22,6 @@ LEFT_OUT = {
         "not tried with the policy, as docs/test-evidence.md says",
     ),
     "marketplace": "not tried with the policy, as its how-to says",
-    "heartbeat": "the old name of pair_heartbeat",
-    "control_ha": "the old name of pair_pacemaker",
 }
 
 

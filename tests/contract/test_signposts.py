@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.model import Site
 from b2ct.shared.node import rounds
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
@@ -66,7 +65,7 @@ def test_feature_table_lists_exactly_the_site_sections() -> None:
 
 def test_feature_table_lists_exactly_the_roles() -> None:
     roles = {tasks.parent.name for tasks in ROOT.glob("roles/*/tasks")}
-    assert names_in_column("role") == roles - set(plain_aliases(Kind.ROLE))
+    assert names_in_column("role") == roles
 
 
 def test_feature_table_lists_exactly_the_node_programs() -> None:

@@ -219,7 +219,7 @@ def boot_and_check(
 def deploy_and_verify(site_file: Path, nodes: Sequence[str] = NODES) -> bool:
     """Deploy the base stage to the running servers and verify it; return whether both passed."""
     stages = ("--stage", "precheck", "--stage", "base")
-    deployed = run_b2ct(site_file, "deploy", *stages, "--limit", ",".join(nodes))
+    deployed = run_b2ct(site_file, "deploy", *stages, *nodes)
     return deployed and run_b2ct(site_file, "verify", *nodes, "--only", "base")
 
 

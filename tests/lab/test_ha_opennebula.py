@@ -299,7 +299,7 @@ def test_startup_rejoins_the_peer_without_a_failover(cloud: HaCloud) -> None:
 
 def test_backup_includes_the_user_vms_and_images(cloud: HaCloud) -> None:
     cloud.b2ct("backup")
-    assert "machines: 2, images: 2" in cloud.b2ct("backups")
+    assert "machines: 2, images: 2" in cloud.b2ct("backup list")
 
 
 def test_both_nodes_are_replaced_by_fresh_installations(cloud: HaCloud) -> None:

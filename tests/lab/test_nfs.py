@@ -157,7 +157,7 @@ def test_prune_unmounts_a_former_folder_unless_it_is_in_use(nfs: NfsLab) -> None
     until(
         "the disk is open", lambda: nfs.answer("node1", "ls -l /proc/$(pidof tail)/fd | grep disk")
     )
-    prune_argv = ("prune", str(nfs.site), "--limit", "node1", "--yes", "--json")
+    prune_argv = ("prune", str(nfs.site), "node1", "--consent", "--json")
     busy_result = b2ct(*prune_argv)
     assert busy_result.returncode != 0, busy_result.stdout
     nfs.output_of("node1", f"{AS_ONEADMIN} cat {MOUNT_POINT}/disk && systemctl stop user")

@@ -1,15 +1,13 @@
 """List the public interface of this checkout, one fact a line.
 
-``python -m tests.releases.interface`` prints the lines that no stored release has yet.
+``python -m tests.releases.interface`` prints it, for interface.txt at a release.
 """
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import dataclasses
 import importlib
-import inspect
 import io
 import json
 import re
@@ -33,10 +31,9 @@ from b2ct.model.types import parse_size
 
 HERE = Path(__file__).parent
 ROOT = Path(b2ct.__file__).parents[1]
-RELEASES = sorted(path.parent for path in HERE.glob("*/interface.txt"))
+RELEASES = sorted(path.parent for path in HERE.glob("*/stored.tar.xz"))
 #: The input of the commands that are run, and the site whose groups are listed.
-SITE = HERE / "0.1.0/sites/ha2"
-LAB = ("power", "pull", "plug", "freeze", "thaw", "break_disk", "mend_disk", "run", "monitor")
+SITE = HERE / "0.6.0/sites/ha2"
 
 
 def stored(file: Path) -> set[str]:
@@ -113,17 +110,10 @@ def collection() -> Iterator[str]:
         yield f"role {role.name}"
         declared = read(role / "meta/argument_specs.yml")["argument_specs"]["main"].get("options")
         defaults = role / "defaults/main.yml"
-        lines = list(options("variable ", declared))
+        yield from options("variable ", declared)
         if defaults.exists():
-            lines += [
-                f"variable {key} = {shown(one)}" for key, one in (read(defaults) or {}).items()
-            ]
-        yield from lines
-        old = role / "tasks/old_names.yml"
-        for task in read(old) if old.exists() else ():
-            for new in task.get("ansible.builtin.set_fact", ()):
-                name = task["name"].removeprefix("Take over ")
-                yield from (re.sub(rf"^variable {new}\b", f"variable {name}", one) for one in lines)
+            for key, value in (read(defaults) or {}).items():
+                yield f"variable {key} = {shown(value)}"
     for file in ROOT.glob("plugins/*/*.py"):
         if file.parent.name in ("modules", "inventory", "callback", "lookup"):
             yield f"plugin {file.parent.name}/{file.stem}"
@@ -153,40 +143,6 @@ def documented(plugin: dict[str, Any]) -> dict[str, Any]:
     return shared | (plugin.get("options") or {})
 
 
-def signature(name: str, function: Any) -> Iterator[str]:
-    yield f"python {name}"
-    if dataclasses.is_dataclass(function):
-        function = function.__init__
-    if inspect.isfunction(function):
-        # A method that takes old arguments too lists them: see iso_builder/aliases.py.
-        taken = getattr(function, "parameters", inspect.signature(function).parameters)
-        yield from (f"python {name}({one})" for one in taken if one != "self")
-
-
-def python() -> Iterator[str]:
-    from b2ct.lab import lab
-    from b2ct.lab import open as opening
-
-    for name in ("up", "find"):
-        yield from signature(f"b2ct.lab.open:{name}", getattr(opening, name))
-    for name in LAB:
-        yield from signature(f"b2ct.lab.lab:Lab.{name}", getattr(lab.Lab, name))
-    for file in ROOT.glob("iso_builder/**/*.py"):
-        path = ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
-        module = importlib.import_module(path)
-        for line in ast.parse(file.read_text()).body:
-            targets = [*getattr(line, "targets", ()), getattr(line, "target", None)]
-            for name in (getattr(line, "name", ""), *(getattr(one, "id", "") for one in targets)):
-                if not name or name.startswith("_"):
-                    continue
-                found = getattr(module, name)
-                yield from signature(f"{path}:{name}", found)
-                if inspect.isclass(found) and found.__module__ == path:
-                    for member in {*vars(found), *getattr(found, "__dataclass_fields__", ())}:
-                        if not member.startswith("_"):
-                            yield from signature(f"{path}:{name}.{member}", vars(found).get(member))
-
-
 def keys(at: str, value: Any) -> Iterator[str]:
     if isinstance(value, dict):
         for key, part in value.items():
@@ -201,7 +157,7 @@ def keys(at: str, value: Any) -> Iterator[str]:
 def runs() -> Iterator[str]:
     """Run the commands that need no node."""
     with tempfile.TemporaryDirectory() as work:
-        el_site = shutil.copy(HERE / "0.1.0/sites/new/site.yml", work)  # without its vault
+        el_site = shutil.copy(HERE / "0.6.0/sites/new/site.yml", work)  # without its vault
         for name, words in {
             "check": (SITE, "--json"),
             "check (no site)": (f"{work}/none", "--json"),
@@ -277,9 +233,8 @@ def check_names() -> Iterator[tuple[str, str]]:
 
 
 def interface() -> set[str]:
-    return {*commands(), *collection(), *python(), *runs(), *reports()}
+    return {*commands(), *collection(), *runs(), *reports()}
 
 
 if __name__ == "__main__":
-    known = {line for release in RELEASES for line in stored(release / "interface.txt")}
-    print("\n".join(sorted(interface() - known)))
+    print("\n".join(sorted(interface())))

@@ -18,9 +18,6 @@ from typing import Any
 from unittest import mock
 
 import click
-from b2ct.support.archive import Bundle
-from b2ct.vendor.manage import ListRow
-from b2ct.vendor.store import Record
 from click.testing import CliRunner
 
 from b2ct.bmc import report as install_report
@@ -31,11 +28,12 @@ from b2ct.clusters.pair import PairStatus
 from b2ct.clusters.san import SanStatus
 from b2ct.clusters.switch import SwitchReport
 from b2ct.commands import _image, base, discover, prune, usb
-from b2ct.compat.aliases import with_old_keys
 from b2ct.deploy import events, plan_text, view
 from b2ct.deploy.plan import Plan, Risk, Unknown
 from b2ct.deploy.results import Failure, StageEnd
 from b2ct.discover.record import ListedServer
+from b2ct.downloads.manage import ListRow
+from b2ct.downloads.store import Record
 from b2ct.image.store import Image
 from b2ct.lab.status import LabStatus
 from b2ct.leftovers import report as leftovers_report
@@ -62,6 +60,7 @@ from b2ct.remote.record import Entry
 from b2ct.remote.unreachable import SiteUnreachable
 from b2ct.shared.node.programs.idle.policy import IdlePolicy
 from b2ct.show import vpn
+from b2ct.support_bundle.archive import Bundle
 from b2ct.text.console import ProgressPrinter
 from b2ct.verify import formats
 from b2ct.verify.model import Report
@@ -72,7 +71,7 @@ from iso_builder.verification import VerifyReport
 from iso_builder.writer import WriteResult
 from tests.releases.examples import ANY_TEXT, example, literal_keys, pin_text, stubbed
 
-SITES = Path(__file__).parent / "0.1.0/sites"
+SITES = Path(__file__).parent / "0.6.0/sites"
 #: These print a plan of steps, and how far it was carried out.
 MAINTENANCE_COMMANDS = (
     *("backup", "restore", "update", "upgrade", "evacuate", "shutdown", "startup", "rotate"),
@@ -155,7 +154,7 @@ def media_commands() -> dict[str, list[Any]]:
         "image publish": [literal_keys(callback("image publish"))],
         "image endorse": [example(Endorsed).as_json()],
         "image stage": [example(Staged).as_json()],
-        "iso inspect": [with_old_keys("iso inspect", asdict(example(IsoReport)))],
+        "iso inspect": [asdict(example(IsoReport))],
         "iso verify": [asdict(example(VerifyReport))],
         "usb inspect": [asdict(example(KeyReport))],
         "usb list": [[usb._device_as_json(example(BlockDevice))]],
@@ -198,12 +197,10 @@ def deployment_commands() -> dict[str, list[Any]]:
 def operation_commands() -> dict[str, list[Any]]:
     unfinished = example(Entry, command="update").as_json(ANY_TEXT)
     dump = dict.fromkeys(("file", "made", "contents"))
-    backups = backup_list()
     return {
         **{name: [example(Work).as_json()] for name in MAINTENANCE_COMMANDS},
         "status": [example(Status, unfinished=[unfinished]).as_json()],
-        "backup list": [backups],
-        "backups": [backups],
+        "backup list": [backup_list()],
         "database list": [Dumps({ANY_TEXT: [dump]}, {}).as_json()],
         "disk replace": [example(Replacement).as_json()],
         "fence status": [example(FenceStatus).as_json()],

@@ -15,17 +15,15 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from b2ct.collection.roles import Declaration
-from b2ct.support.gather import Gathered
-from b2ct.vendor.catalogue import FileEntry, NetbootEntry
-from b2ct.vendor.download import _ResumeInfo
-from b2ct.vendor.store import Documents
-from b2ct.vendor.store import Record as MediaRecord
-
 from b2ct.changes.nodes import NodeState
+from b2ct.declarations.roles import Declaration
 from b2ct.deploy import on_host
 from b2ct.deploy.lock import Holder
 from b2ct.discover.record import ServerRecord
+from b2ct.downloads.catalogue import FileEntry, NetbootEntry
+from b2ct.downloads.download import _ResumeInfo
+from b2ct.downloads.store import Documents
+from b2ct.downloads.store import Record as MediaRecord
 from b2ct.image.recipe import Recipe
 from b2ct.image.revocations import PublisherState
 from b2ct.image.store import Manifest as ImageManifest
@@ -47,6 +45,7 @@ from b2ct.shared.opennebula.record import (
     DeploymentRecord as ObjectRecord,
 )
 from b2ct.shared.san_iscsi import IscsiLogin
+from b2ct.support_bundle.gather import Gathered
 from b2ct.system.process import Process
 from tests.releases.examples import ANY_TEXT, example, pin_text
 

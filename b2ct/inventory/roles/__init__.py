@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from b2ct.compat.old_names import Kind, old_names
 from b2ct.derived.lvs_resolved import balanced_services
 from b2ct.derived.once import cache_per_site
 from b2ct.derived.vpn import site_vpn_nodes
@@ -132,24 +131,13 @@ def site_variables(site: Site) -> dict[str, Any]:
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return one node's role variables, including its firewall rules and needed secrets.
-
-    A renamed variable is also provided under its old name, for playbooks that still read that.
-    ``alias.from_today`` converts the current value to the old format.
-    """
+    """Return one node's role variables, including its firewall rules and needed secrets."""
     variables = _merged(role_source.host_variables(site, node) for role_source in ROLE_SOURCES)
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = ports_open_behind_nat(site)
     if Role.HYPERVISOR in node.roles:
         variables |= vm_reach.isolation_variables(site)
         variables["opennebula_node_open_ports"] = ports_open_to_vms(site)
-    # Old variable names, for playbooks that still read them.
-    old_variables = {}
-    for alias in old_names(Kind.VARIABLE):
-        if alias.new in variables:
-            value = variables[alias.new]
-            old_variables[alias.old] = alias.from_today(value) if alias.from_today else value
-    variables |= old_variables
     firewall_rules = [open_port.as_rule() for open_port in open_ports(site, node)]
     needed_secrets = []
     for secret in secrets_needed_by([variables, opennebula_objects.secrets(site, node)]):

@@ -135,7 +135,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "opennebula_node_frontends": [control.name for control in control_nodes(site)],
             "opennebula_node_peers": _ssh_peers(site),
             "opennebula_node_addresses": _node_addresses(site),
-            "opennebula_node_networks": list(site.service_subnets),
         }
         if _has_hypervisor_with_dhcp(site):
             variables["opennebula_node_dhcp_subnets"] = list(site.service_subnets)

@@ -21,7 +21,6 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.opennebula.shared_datastores import DATASTORES_SCRIPT
@@ -79,28 +78,3 @@ def oned_datastores(host: Host, variables: Mapping[str, Any], job: Job) -> list[
 def warn(record_property: Callable[[str, object], None]) -> Callable[[str], None]:
     """Return a function that adds a warning to the report; the check still passes."""
     return partial(record_property, WARNING)
-
-
-def _fixture_alias(old: str, new: str) -> object:
-    """Return a fixture named ``old`` that gives the value of the renamed fixture ``new``.
-
-    A site's own checks may still use the old name. Such checks also use the old names of Ansible
-    variables, so a mapping gets those keys as well.
-    """
-
-    @pytest.fixture(scope="session", name=old)
-    def alias(request: pytest.FixtureRequest) -> object:
-        value = request.getfixturevalue(new)
-        if not isinstance(value, Mapping):
-            return value
-        renames = plain_aliases(Kind.VARIABLE).items()
-        return {
-            old_name: value[new_name] for old_name, new_name in renames if new_name in value
-        } | dict(value)
-
-    return alias
-
-
-globals().update(
-    {old: _fixture_alias(old, new) for old, new in plain_aliases(Kind.FIXTURE).items()}
-)

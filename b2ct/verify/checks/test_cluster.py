@@ -102,9 +102,3 @@ def test_key_is_secret(host: Host) -> None:
     """Only root can read the key of the cluster."""
     key = host.file("/etc/corosync/authkey")
     assert (key.user, key.mode) == ("root", 0o400), "chown root, chmod 0400"
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-def test_starts_with_the_machine(host: Host) -> None:
-    """Pacemaker runs, and starts at boot."""
-    test_starts_at_boot(host)

@@ -55,25 +55,3 @@ def test_copies_are_compared(host: Host) -> None:
     """The timer that compares both copies of each volume runs."""
     assert host.service("b2ct-drbd-verify.timer").is_running
     assert host.service("b2ct-drbd-verify.timer").is_enabled
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-def test_copies_are_connected(status: pair.PairStatus) -> None:
-    """Both copies of every volume are connected, and up to date."""
-    test_pair(status, "both copies of every volume are connected and up to date")
-
-
-def test_group_is_whole(status: pair.PairStatus) -> None:
-    """The VIP, volumes and services are all on one node."""
-    test_pair(status, "address and volumes are together on one node")
-    test_pair(status, "the services run on the active node only")
-
-
-def test_heartbeat_sees_the_other_node(status: pair.PairStatus) -> None:
-    """Heartbeat runs, starts at boot, and sees the other node on every link."""
-    test_pair(status, "the engine runs, and sees the other node on every link")
-
-
-def test_the_other_node_can_be_fenced(status: pair.PairStatus) -> None:
-    """The other node's power state can be queried, so it can be fenced."""
-    test_pair(status, "each node can fence the other one")

@@ -108,24 +108,3 @@ def test_journals(host: Host, variables: Mapping[str, Any], shared: str) -> None
     assert journal_count >= needed, (
         f"{journal_count} of {needed}; b2ct deploy SITE --stage storage adds them"
     )
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-def test_mounted(member: san.MemberStatus, job: Job) -> None:
-    """The shared file system is mounted, and takes writes."""
-    test_member(member, job, "the file system is mounted and writable")
-
-
-def test_paths(member: san.MemberStatus, job: Job) -> None:
-    """Every LUN is seen on as many paths as it should be."""
-    test_member(member, job, "every disk is seen on all its paths")
-
-
-def test_room(member: san.MemberStatus, job: Job) -> None:
-    """The shared file system has free space."""
-    test_member(member, job, "there is free space for images")
-
-
-def test_volume_group(member: san.MemberStatus, job: Job) -> None:
-    """The volume group is there, on all its disks, and shared as it should be."""
-    test_member(member, job, "the volume group is whole and shared with its cluster")

@@ -61,25 +61,3 @@ def test_file_is_in_use(host: Host) -> None:
     ).split()[0]
     modified_at = int(host.check_output("stat --format %%Y %s", config_file))
     assert modified_at <= started_at, f"{config_file} is newer: restart the member at a quiet time"
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-def test_disks(member: sbd.SbdStatus, job: Job) -> None:
-    """Each disk of SBD is the one of the site file, with the times that are wanted."""
-    test_member(member, job, "its disks are those of the site, with their times")
-
-
-def test_slots(member: sbd.SbdStatus, job: Job) -> None:
-    """Every member has its slot on every disk of SBD, and no pill lies in it."""
-    test_member(member, job, "every member has an empty slot on each disk")
-
-
-def test_watchdog_is_held(member: sbd.SbdStatus, job: Job) -> None:
-    """SBD holds the watchdog of this member, and it is armed with the time that is wanted."""
-    test_member(member, job, "its watchdog is armed")
-
-
-def test_runs_with_the_cluster(member: sbd.SbdStatus, job: Job, host: Host) -> None:
-    """SBD runs, and starts whenever Corosync does."""
-    test_member(member, job, "its daemon runs")
-    test_starts_with_the_cluster(host)

@@ -211,9 +211,3 @@ def test_logs_are_rotated(host: Host, flavour: str) -> None:
     result = host.run("logrotate --debug /etc/logrotate.d/squid 2>&1")
     assert result.rc == 0, result.stdout[-300:]
     assert "error" not in result.stdout.lower(), result.stdout[-300:]
-
-
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-def test_logs_are_turned(host: Host, flavour: str) -> None:
-    """Squid's logs are turned, so that they never fill the disk."""
-    test_logs_are_rotated(host, flavour)

@@ -238,7 +238,3 @@ argument_specs:
       opennebula_frontend_secure_logging:
         type: bool
         description: Whether to hide passwords in Ansible's output.
-      # Written by tools/old-names: change b2ct/compat/old_names.py.
-      opennebula_frontend_host_failure:
-        type: raw
-        description: An old name. Use O(opennebula_frontend_fenced_hosts).

@@ -7,7 +7,6 @@ opennebula_node_gpg_fingerprint: 0B2D385C7C9304B11A0367B905A05927906DC27C
 
 opennebula_node_frontends: []
 opennebula_node_peers: []
-opennebula_node_networks: []
 opennebula_node_addresses: []
 opennebula_node_dhcp_subnets: []
 opennebula_node_isolate_vms: auto

@@ -44,11 +44,6 @@ argument_specs:
         description: >-
           Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
           If empty, the groups C(control) and C(hypervisor).
-      opennebula_node_networks:
-        type: list
-        elements: str
-        description: >-
-          Has no effect. Open the ports for migration and consoles with C(base_firewall_rules).
       opennebula_node_addresses:
         type: list
         elements: str

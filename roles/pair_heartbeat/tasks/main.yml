@@ -1,6 +1,8 @@
 ---
-- name: Take over variables with old names
-  ansible.builtin.import_tasks: old_names.yml
+- name: Refuse retired variables
+  ansible.builtin.fail:
+    msg: "{{ query('b2ct.cloud.retired_variables') }}"
+  when: query('b2ct.cloud.retired_variables') | length > 0
 
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml

@@ -15,11 +15,10 @@ from pathlib import Path
 import yaml
 from packaging.requirements import Requirement
 
-from b2ct.compat.old_names import Kind, plain_aliases
 from tests.support.pages import section
 
 ROOT = Path(__file__).resolve().parents[3]
-ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(plain_aliases(Kind.ROLE)))
+ROLES = sorted(path.name for path in (ROOT / "roles").iterdir())
 HOW_TO = section("guides/use-plain-ansible.md", "Use a plain inventory")
 _BLOCKS = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)
 COPY, INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = _BLOCKS

@@ -32,7 +32,7 @@ def node(tmp_path: Path, site: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
 
 def prune(b2ct: Run, *options: str, code: int = 0) -> dict[str, Any]:
     """Run `b2ct prune` on node1, check its exit code, and return its JSON report."""
-    result = b2ct("prune", "--limit", "node1", "--json", *options)
+    result = b2ct("prune", "node1", "--json", *options)
     assert result.exit_code == code, result.output
     report: dict[str, Any] = json.loads(result.stdout)
     return report

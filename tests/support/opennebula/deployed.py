@@ -84,8 +84,7 @@ def role_tasks(variables: Mapping[str, Any], *, recorded: bool = True) -> list[t
         object_tasks.append(("default_quota", default_quota))
     else:
         return object_tasks + admin_tasks
-    vlans = [str(entry["attributes"].get("VLAN_ID", "")) for entry in lists["networks"]]
-    record_before = {"moment": "before", "objects": lists, "vlan_ids": vlans}
+    record_before = {"moment": "before", "objects": lists}
     return [
         ("record", record_before),
         *object_tasks,

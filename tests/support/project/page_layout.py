@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-GENERATED = {f"docs/reference/{name}.md" for name in ("commands", "old-names", "site")}
+GENERATED = {f"docs/reference/{name}.md" for name in ("commands", "site")}
 PAGES = [
     name
     for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])

@@ -45,11 +45,7 @@ def test_completes_sites_nodes_stages_and_check_areas() -> None:
     assert completions("b2ct ha switch torino --to control") == ["control1", "control2"]
     assert completions("b2ct lab power torino c") == ["control1", "control2", "cache1"]
     assert completions("b2ct deploy torino --stage ") == list(STAGES)
-    assert (
-        completions("b2ct plan torino cache")
-        == completions("b2ct plan torino --limit cache")
-        == ["cache1"]
-    )
+    assert completions("b2ct plan torino cache") == ["cache1"]
     assert completions("b2ct backup list t") == completions("b2ct backup t") == ["torino"]
     assert completions("b2ct verify torino --only sq") == ["squid"]
 

@@ -117,7 +117,7 @@ def test_after_kill_plan_shows_and_deploy_performs_missed_reloads(
     pop_reloads(scratch)
     (scratch / "fail").unlink()
     (stages / "network.yml").write_text(EMPTY_PLAYBOOK)
-    plan = b2ct("plan", "--limit", "node1")
+    plan = b2ct("plan", "node1")
     assert f"{scratch}/firewall" in plan.output, plan.output
     assert f"{scratch}/database" not in plan.output
     assert b2ct("deploy", "--stage", "base").exit_code == 0

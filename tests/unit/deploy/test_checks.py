@@ -65,7 +65,7 @@ def test_failed_check_is_retried_after_deploy_until_timeout(
     # is not in the run.
     monkeypatch.setattr("b2ct.deploy.checks.RECHECK_INTERVAL_S", 0, raising=False)
     (scratch / "old").touch()
-    code, output, check_runs = deploy(2, "--limit", "node1")
+    code, output, check_runs = deploy(2, "node1")
     assert (code, check_runs) == (0, 3), output
     assert "note: node1: a check does not pass yet: The kernel is new: a restart is due" in output
     assert "note: node1: a check does not pass yet: The neighbour answers" in output

@@ -99,7 +99,7 @@ def test_deploy_skips_unreachable_node_and_completes_when_it_returns(
     assert "Not done: node2: it does not answer: " in first.stderr
     assert "Not finished: node2.\nContinue with: b2ct deploy" in first.stderr
 
-    excluded = b2ct("deploy", "--limit", "all:!node2")
+    excluded = b2ct("deploy", "all:!node2")
     assert excluded.exit_code == 0, excluded.output
     assert "base: nothing to do" in excluded.output
 
@@ -154,7 +154,7 @@ def test_plain_ansible_playbook_continues_without_unreachable_node(
 
 
 def test_deploy_limited_to_unreachable_node_fails(b2ct: Run) -> None:
-    result = b2ct("deploy", "--limit", "node2")
+    result = b2ct("deploy", "node2")
     assert result.exit_code == 1, result.output
     assert "The stage precheck failed" in result.stderr
 
@@ -237,13 +237,13 @@ def test_storage_roles_are_skipped_until_all_cluster_members_answer(
 ) -> None:
     """node2 is down at first. The file ``storage`` shows that the storage roles have run."""
     for limit, code in (("all", 1), ("all:!node2", 0)):
-        result = b2ct("deploy", *STAGE_OPTIONS, "--limit", limit)
+        result = b2ct("deploy", *STAGE_OPTIONS, limit)
         assert result.exit_code == code, result.output
         assert "Not done: node2: the cluster and its shared disks are left as" in result.stderr
         assert not (scratch / "storage").exists()
     assert deployed_nodes(scratch) == {"control1", "node1"}
     set_node_power(site, "node2", on=True)
-    assert b2ct("deploy", "--stage", "storage", "--limit", "node1").exit_code == 0
+    assert b2ct("deploy", "--stage", "storage", "node1").exit_code == 0
     assert (scratch / "storage").exists()
 
 

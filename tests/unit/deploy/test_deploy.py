@@ -81,7 +81,7 @@ def test_second_deploy_runs_only_roles_whose_files_changed(
     assert (plan.exit_code, file.read_text()) == (3, "by hand\n"), plan.output
     assert reason in plan.output
     assert "control1: nothing to change" in plan.stdout
-    repaired = b2ct("deploy", "--json", "--resume")
+    repaired = b2ct("deploy", "--json")
     assert reason in repaired.stderr
     rows = [json.loads(line) for line in repaired.stdout.splitlines()]
     assert {row["host"] for row in rows if row["event"] == "result"} == {"node1"}
@@ -119,7 +119,7 @@ def test_a_role_whose_check_fails_runs_again(b2ct: Run, scratch: Path, site: Pat
 def test_named_stages_always_run_and_hint_resumes_at_failed_stage(b2ct: Run, scratch: Path) -> None:
     """The network stage fails both times, so the suggested command omits only ``base``."""
     for _ in range(2):
-        result = b2ct("deploy", *TWO_STAGES, "--stage", "cache", "--limit", "all")
+        result = b2ct("deploy", *TWO_STAGES, "--stage", "cache", "all")
         assert "base: done in " in result.output
         output = " ".join(result.output.split())
         assert " all --stage network --stage cache Log: " in output
@@ -154,7 +154,7 @@ def test_json_output_has_one_event_per_line(b2ct: Run, scratch: Path) -> None:
     ("args", "message"),
     [
         (("--stage", "bass"), "did you mean 'base'?"),
-        (("--limit", "nodee1"), "no host matches 'nodee1'"),
+        (("nodee1",), "no host matches 'nodee1'"),
         (("--vault-password-file", "/no/such"), "no/such"),
     ],
 )
@@ -351,7 +351,7 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
     assert "almalinux-9-cloud: here it would download almalinux-9-cloud\n" in result.output
     assert "debian-13-cloud: here it would download debian-13-cloud\n" in result.output
     assert "note: OpenNebula needs the image for workers, which is not built yet\n" in result.output
-    for args in (("--stage", "cache"), ("--stage", "opennebula", "--limit", "node1")):
+    for args in (("--stage", "cache"), ("--stage", "opennebula", "node1")):
         # The logs of two runs of one process in the same second would have the same name.
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / args[1]))
         assert b2ct("deploy", *args).exit_code == 0

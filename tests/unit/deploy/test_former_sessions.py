@@ -26,6 +26,6 @@ def test_locking_accounts_kills_their_sessions_except_that_of_the_run(
         for uid, name in enumerate(("ada", "bob", "cy", "phys"), 1001):
             shells[name] = stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
             node.write(f"/proc/{shells[name].pid}/status", f"Name:\tbash\nUid:\t{uid}\t0\t0\t0\n")
-        prune(b2ct, "--yes")
+        prune(b2ct, "--consent")
     killed = [name for name, shell in shells.items() if shell.returncode == -signal.SIGKILL]
     assert killed == ["bob", "phys"]

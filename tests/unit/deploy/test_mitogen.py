@@ -159,7 +159,7 @@ def test_plan_lists_commands_that_may_run_but_no_waits_or_warnings(b2ct, tmp_pat
         "- {name: Wipe, command: 'true', loop: [1, 2, 3], when: item > 1, tags: [risk_data]}\n"
         "- {name: Never, command: 'true', loop: [1], when: item > 1}\n"
     )
-    result = b2ct("plan", "--stage", "base", "--limit", "node1")
+    result = b2ct("plan", "--stage", "base", "node1")
     assert re.findall(r"may run: (.*)", result.stdout) == ["act", "wipe  [data]"], result.output
     assert "note:" not in result.output
 

@@ -74,7 +74,7 @@ def test_custom_playbooks_surround_stages_and_rerun_only_after_changes(
     write_files(custom_site, {"own/roles/motd/templates/motd.j2": "{{ word }}!\n"})
     plan = b2ct("plan", "--diff")
     assert "+hello!" in plan.stdout and (scratch / "node1.motd").read_text() == "hello\n"
-    assert b2ct("deploy", "--stage", "after", "--limit", "node1").exit_code == 0
+    assert b2ct("deploy", "--stage", "after", "node1").exit_code == 0
     assert [(scratch / f"{host}.motd").read_text() for host in ("control1", "node1")] == [
         "hello\n",
         "hello!\n",

@@ -101,7 +101,7 @@ def test_unreachable_control_node_ends_plan_even_without_precheck(
     assert "The plan ends at the stage base, as a deployment would:" in lines
     assert any(line.startswith("  control1: ") and "onnect" in line for line in lines)
     assert "network" not in result.stderr
-    without_control1 = b2ct("plan", "--stage", "base", "--limit", "all:!control1")
+    without_control1 = b2ct("plan", "--stage", "base", "all:!control1")
     assert without_control1.exit_code == 0, without_control1.output
 
 

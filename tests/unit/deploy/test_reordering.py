@@ -33,7 +33,6 @@ DRBD_MINOR_VARIABLES = (
     "drbd_resources",
     "heartbeat_volumes",
     "pacemaker_volumes",
-    "control_ha_volumes",
 )
 #: These values depend on the order in site.yml only in a first deployment. The tests below show
 #: that the roles keep them afterwards.

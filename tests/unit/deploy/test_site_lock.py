@@ -231,7 +231,7 @@ def test_other_admin_cannot_deploy_but_plan_and_verify_note_the_run(
     holder_text = (
         f"(process {ada.process.pid} on {socket.gethostname()}: -c {nodes.folder}/ada 600)"
     )
-    refused = CliRunner().invoke(main, ["deploy", *args, "--stage", "cache", "--limit", "node3"])
+    refused = CliRunner().invoke(main, ["deploy", *args, "--stage", "cache", "node3"])
     assert refused.exit_code == 2, refused.output
     assert f"{REFUSED}{os.environ.get('SUDO_USER', USER)} since 20" in refused.stderr
     assert holder_text in refused.stderr

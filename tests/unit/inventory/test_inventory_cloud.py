@@ -70,7 +70,6 @@ def test_frontend_and_node_variables_exist_only_on_their_nodes() -> None:
         assert "tls_certificates" not in hosts[name]
     assert not any(key.startswith("opennebula_node_") for key in hosts["control1"])
     assert hosts["node1"]["opennebula_node_frontends"] == ["control1", "control2"]
-    assert hosts["node1"]["opennebula_node_networks"] == ["10.20.0.0/24"]
 
 
 @pytest.mark.parametrize(("drivers", "expected"), [("dummy", True), ("qemu", False)])

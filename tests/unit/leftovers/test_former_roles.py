@@ -344,11 +344,9 @@ def test_prune_stops_former_heartbeat_resources_and_keeps_the_others(node: Pruna
     assert set(node.list_folder("active")) == running
 
 
-@pytest.mark.parametrize("variable", ["pair_heartbeat_units", "heartbeat_units"])
-def test_unit_still_listed_for_ha_pair_is_not_pruned(node: PrunableNode, variable: str) -> None:
-    """``heartbeat_units`` is the old name of the variable."""
+def test_unit_still_listed_for_ha_pair_is_not_pruned(node: PrunableNode) -> None:
     set_up_former_nat(node, "heartbeat")
-    node.variables[variable] = [GATEWAY_UNIT]
+    node.variables["pair_heartbeat_units"] = [GATEWAY_UNIT]
     node.write("/etc/ha.d/haresources", haresources(GATEWAY_UNIT))
     before = node.state()
     assert "service:vm-gateway" in node.prune()

@@ -70,16 +70,16 @@ def test_prune_dry_run_lists_only_b2ct_leftovers_and_changes_nothing(b2ct: Run, 
 def test_prune_deletes_only_data_named_with_delete_data(b2ct: Run, node: Node) -> None:
     node.admin("bob")
     node.squid()
-    assert leftover_ids(prune(b2ct, "--yes")["leftovers"]) == ["home:bob", "data:squid"]
+    assert leftover_ids(prune(b2ct, "--consent")["leftovers"]) == ["home:bob", "data:squid"]
     assert not node.has("enabled/squid.service")
     assert not node.has("/etc/systemd/system/squid.service.d/b2ct.conf")
     assert node.has("/var/spool/squid/00/object")
     for _ in range(2):
-        report = prune(b2ct, "--yes", "--delete-data", "node1:data:squid")
+        report = prune(b2ct, "--consent", "--delete-data", "node1:data:squid")
         assert leftover_ids(report["leftovers"]) == ["home:bob"]
     assert list((node.root / "var/spool/squid").iterdir()) == []
     assert node.has("/home/bob/thesis.tex")
-    assert prune(b2ct, "--yes", "--delete-data", "node1:home:bob")["leftovers"] == []
+    assert prune(b2ct, "--consent", "--delete-data", "node1:home:bob")["leftovers"] == []
     assert node.shadow("bob") == LOCKED
     assert node.has("/home/ada/thesis.tex")
 
@@ -89,12 +89,12 @@ def test_prune_asks_for_confirmation_at_a_terminal(
     b2ct: Run, node: Node, monkeypatch: pytest.MonkeyPatch, answer: str, keeps_running: bool
 ) -> None:
     node.squid()
-    result = b2ct("prune", "--limit", "node1")
+    result = b2ct("prune", "node1")
     assert (result.exit_code, node.has("active/squid.service")) == (2, True)
     assert "add --consent" in result.stderr
     monkeypatch.setattr(_NamedTextIOWrapper, "isatty", lambda self: self.name == "<stdin>")
     monkeypatch.setattr("click.confirm", lambda question: answer == "y")
-    result = b2ct("prune", "--limit", "node1")
+    result = b2ct("prune", "node1")
     assert "node1:data:squid  [data]" in result.stdout
     assert (result.exit_code, node.has("active/squid.service")) == (0, keeps_running)
 
@@ -105,7 +105,7 @@ def test_a_removed_service_leaves_no_failed_unit(b2ct: Run, node: Node) -> None:
     node.start("b2ct-apel.timer")
     for unit in ("squid", "b2ct-apel", "unrelated"):
         node.write(f"failed/{unit}.service")
-    prune(b2ct, "--yes")
+    prune(b2ct, "--consent")
     assert [unit.name for unit in (node.root / "failed").iterdir()] == ["unrelated.service"]
 
 
@@ -114,7 +114,7 @@ def test_prune_is_refused_while_site_is_locked(
 ) -> None:
     node.squid()
     with lock.hold(site, tmp_path):
-        assert b2ct("prune", "--limit", "node1", "--yes").exit_code == 2
+        assert b2ct("prune", "node1", "--consent").exit_code == 2
     assert node.has("active/squid.service")
 
 
@@ -130,11 +130,11 @@ def test_pruning_former_batch_queue_removes_export_and_locks_users(b2ct: Run, no
     node.start("slurmctld.service", "b2ct-batch.timer")
     # The first run fails after it removes the exports file, but before exportfs applies that.
     failure_flag = node.write("refuse-exportfs")
-    report = prune(b2ct, "--yes", code=1)
+    report = prune(b2ct, "--consent", code=1)
     assert leftover_ids(report["failed"]) == ["service:batch-export"]
     assert "service:batch-export" in leftover_ids(report["leftovers"])
     failure_flag.unlink()
-    assert leftover_ids(prune(b2ct, "--yes")["leftovers"]) == ["home:phys"]
+    assert leftover_ids(prune(b2ct, "--consent")["leftovers"]) == ["home:phys"]
     assert node.read("exported") == "/srv/other 10.30.0.0/16(ro)\n"
     assert node.shadow("phys")[1] == "1"
     assert not node.has("/etc/ssh/b2ct-batch/phys")
@@ -147,11 +147,11 @@ def test_neither_the_last_admin_nor_the_own_account_is_locked(b2ct: Run, node: N
     """bob has left site.yml. First the run logs in as bob; then ada, who stays, has no SSH key."""
     node.admin("bob")
     node.write("login", "bob")
-    (bob,) = prune(b2ct, "--yes")["leftovers"]
+    (bob,) = prune(b2ct, "--consent")["leftovers"]
     assert "this run logs in with that account" in bob["blocked"]
     node.write("login", "")
     node.write("/home/ada/.ssh/authorized_keys", "")
-    (bob,) = prune(b2ct, "--yes")["leftovers"]
+    (bob,) = prune(b2ct, "--consent")["leftovers"]
     assert "no admin of site.yml has an account with a key" in bob["blocked"]
     assert node.shadow("bob") == UNLOCKED
 
@@ -160,7 +160,7 @@ def test_a_new_account_with_the_name_of_a_former_admin_is_left_alone(b2ct: Run, 
     """b2ct's record of the admin bob has another UID than today's account bob."""
     node.account("bob")
     node.write("/var/lib/b2ct/admins/bob", '{"uid": 4711}')
-    assert prune(b2ct, "--yes")["leftovers"] == []
+    assert prune(b2ct, "--consent")["leftovers"] == []
     assert node.shadow("bob") == UNLOCKED
 
 
@@ -168,8 +168,8 @@ def test_prune_does_not_follow_symlinks_into_other_home(b2ct: Run, node: Node) -
     node.admin("bob")
     (node.root / "home/bob/.ssh").rename(node.root / "home/bob/old")
     (node.root / "home/bob/.ssh").symlink_to(node.root / "home/ada/.ssh")
-    prune(b2ct, "--yes")
-    assert prune(b2ct, "--yes", "--delete-data", "node1:home:bob")["leftovers"] == []
+    prune(b2ct, "--consent")
+    assert prune(b2ct, "--consent", "--delete-data", "node1:home:bob")["leftovers"] == []
     assert node.has("/home/ada/.ssh/authorized_keys")
 
 
@@ -194,7 +194,7 @@ def test_units_that_former_ha_pair_still_starts_are_only_reported(
     node.write("/etc/systemd/system/b2ct-vm-network.service")
     node.start("b2ct-vm-network.service", f"{engine}.service")
     before = node.state()
-    assert leftover_ids(prune(b2ct, "--yes")["leftovers"]) == [
+    assert leftover_ids(prune(b2ct, "--consent")["leftovers"]) == [
         *("service:vm-gateway", "service:vm-network", "files:vm-gateway", "files:vm-network")
     ]
     assert node.state() == before
@@ -203,7 +203,7 @@ def test_units_that_former_ha_pair_still_starts_are_only_reported(
 
 def test_prune_fails_if_a_node_cannot_be_searched(b2ct: Run, node: Node) -> None:
     node.write("bin/python", "#!/bin/sh\necho broken >&2; exit 1\n")
-    assert prune(b2ct, "--yes", code=1)["leftovers_unknown"] == [
+    assert prune(b2ct, "--consent", code=1)["leftovers_unknown"] == [
         {"node": "node1", "reason": "broken"}
     ]
 
@@ -216,7 +216,7 @@ def test_verify_fails_only_for_leftovers_that_grant_access(b2ct: Run, node: Node
     assert result.exit_code == 1
     assert "FAILED  leftovers" in result.stdout
     assert "node1:admin:bob  [access]" in result.stdout
-    prune(b2ct, "--yes")
+    prune(b2ct, "--consent")
     result = b2ct("verify", "node1", "--only", "leftovers", "--json")
     assert result.exit_code == 0
     assert leftover_ids(json.loads(result.stdout)["leftovers"]) == ["home:bob"]
@@ -228,7 +228,7 @@ def test_deploy_locks_removed_admin_and_unlocks_readded_admin(
 ) -> None:
     """bob and cy are not in site.yml. cy is locked only once the run no longer logs in as cy."""
     (stages / "base.yml").write_text(WITHDRAW_PLAY)
-    selection = ("--stage", "base", "--limit", "node1")
+    selection = ("--stage", "base", "node1")
     node.admin("bob")
     node.admin("cy")
     node.squid()
@@ -294,7 +294,7 @@ def test_only_former_users_of_a_queue_are_locked(node: Node) -> None:
 def test_former_admin_with_dot_in_name_loses_sudo(b2ct: Run, node: Node) -> None:
     node.account("bob.example", "sudo", "users")
     node.write("/etc/sudoers.d/b2ct-bob+example", "bob.example ALL=(ALL) NOPASSWD: ALL\n")
-    prune(b2ct, "--yes")
+    prune(b2ct, "--consent")
     assert node.shadow("bob.example") == LOCKED
     assert not node.has("/etc/sudoers.d/b2ct-bob+example")
 
@@ -318,7 +318,7 @@ def test_single_deploy_removes_nat_units_from_ha_pair(
     node.write(f"active/{gateway}")
     for unit in (gateway, network):
         node.write(f"/etc/systemd/system/{unit}")
-    result = b2ct("deploy", "--stage", "base", "--limit", "node1")
+    result = b2ct("deploy", "--stage", "base", "node1")
     assert result.exit_code == 0, result.output
     assert not node.has(f"active/{gateway}")
     assert not node.has(f"active/{network}")
@@ -329,7 +329,7 @@ def test_single_deploy_removes_nat_units_from_ha_pair(
     play["tasks"] = [task for task in tasks if "b2ct.cloud.withdraw" in task]
     (stages / "base.yml").write_text(yaml.safe_dump([play]))
     node.write("active/own.service")
-    assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
+    assert b2ct("deploy", "--stage", "base", "node1").exit_code == 0
     assert node.read("/etc/ha.d/haresources") == "control1 b2ct-unit::mariadb.service\n"
     assert not node.has("active/own.service")
 
@@ -345,7 +345,7 @@ def test_deploy_withdraws_only_features_that_are_disabled(
     node.write("/etc/sudoers.d/b2ct_fence_history")
     node.write("/usr/local/sbin/b2ct-volumes")
     node.start("b2ct-hold-volumes.service")
-    result = b2ct("deploy", "--stage", "base", "--limit", "node1")
+    result = b2ct("deploy", "--stage", "base", "node1")
     assert result.exit_code == 0, result.output
     assert not node.has("/etc/sudoers.d/b2ct_fence_history")
     assert node.has("active/b2ct-hold-volumes.service")
@@ -361,7 +361,7 @@ def test_former_frontend_keeps_only_quarantine_files_of_a_hypervisor(b2ct, node,
     needed = ("/usr/local/sbin/b2ct-jail", "/etc/sudoers.d/b2ct_jail", "/etc/b2ct/jail-gate.json")
     for path in (*needed, "/etc/b2ct/jail.json", "/etc/systemd/system/b2ct-jail.service"):
         node.write(path)
-    assert leftover_ids(prune(b2ct, "--yes")["removed"]) == ["service:jail", "files:jail"]
+    assert leftover_ids(prune(b2ct, "--consent")["removed"]) == ["service:jail", "files:jail"]
     assert all(map(node.has, needed)) and not node.has("/etc/b2ct/jail.json")
 
 
@@ -374,11 +374,9 @@ def test_marketplace_data_is_kept_while_oned_cannot_unregister_it(
     for host in (front_end, node):
         host.write("/var/lib/b2ct/former/marketplace")
         host.write(data)
-    result = b2ct(
-        "prune", "--limit", "control1", "--yes", "--delete-data", "control1:data:marketplace"
-    )
+    result = b2ct("prune", "control1", "--consent", "--delete-data", "control1:data:marketplace")
     assert front_end.has(data) and front_end.has("/var/lib/b2ct/former/marketplace")
     assert "oned does not run here" in result.output
     # A former front-end has only a stale copy.
-    prune(b2ct, "--yes", "--delete-data", "node1:data:marketplace")
+    prune(b2ct, "--consent", "--delete-data", "node1:data:marketplace")
     assert not node.has(data)

@@ -14,7 +14,7 @@ from b2ct.commands.check import command
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
-from b2ct.remote.fleet import fleet, select_hosts
+from b2ct.remote.fleet import fleet
 from tests.support.ansible.inventory import ansible
 from tests.support.sites.variable_files import (
     PASSWORD_FILE,
@@ -50,64 +50,15 @@ def test_variable_files_override_with_ansible_precedence(tmp_path: Path) -> None
     }
 
 
-@pytest.mark.parametrize(
-    ("files", "expected"),
-    [
-        ({"group_vars/all.yml": "control_ha_fence_delay: 45"}, (45, 45)),
-        ({"group_vars/ha_pacemaker.yml": "pair_pacemaker_fence_delay: 45"}, (45, 45)),
-        (
-            {
-                "group_vars/all.yml": "pair_pacemaker_fence_delay: 1",
-                "host_vars/control1.yml": "control_ha_fence_delay: 45",
-            },
-            (45, 1),
-        ),
-        (
-            {
-                "group_vars/ha.yml": "pair_pacemaker_fence_delay: 1",
-                "group_vars/ha_pacemaker.yml": "pair_pacemaker_fence_delay: 2",
-            },
-            (2, 2),
-        ),
-        (
-            {
-                "group_vars/ha_pacemaker.yml": "pair_pacemaker_fence_delay: 2",
-                "group_vars/pair_pacemaker.yml": "pair_pacemaker_fence_delay: 3",
-            },
-            (3, 3),
-        ),
-    ],
-)
-def test_renamed_variables_and_groups_work_under_old_names(
-    tmp_path: Path, files: dict[str, str], expected: tuple[int, int]
-) -> None:
-    """``control_ha_fence_delay`` and the group ``ha_pacemaker`` are the old names.
-
-    The new ones start with ``pair_pacemaker``. ``expected`` has the delays of control1 and
-    control2.
-    """
-    delay_by_node = variable_by_node(
-        example_site_with(tmp_path, files), "pair_pacemaker_fence_delay"
-    )
-    assert (delay_by_node["control1"], delay_by_node["control2"]) == expected
-
-
-def test_old_group_name_still_selects_its_hosts(tmp_path: Path) -> None:
-    """``ha_pacemaker`` is the former name of the inventory group ``pair_pacemaker``."""
-    selected = select_hosts(example_site_with(tmp_path, {}), "ha_pacemaker", WITH_VAULT_PASSWORD)
-    assert selected.hosts == ("control1", "control2")
-
-
 @pytest.mark.slow
 def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) -> None:
-    """The real ansible-playbook also honours the old group and variable names of the HA pair."""
     assertions = [
         "opennebula_objects_user_passwords == {'belle': 'own'}",
         "pair_pacemaker_fence_delay == 45",
     ]
     play = [
         {
-            "hosts": "ha_pacemaker",
+            "hosts": "pair_pacemaker",
             "gather_facts": False,
             "tasks": [{"assert": {"that": assertions}}],
         }
@@ -116,7 +67,7 @@ def test_a_playbook_takes_the_users_passwords_from_group_vars(tmp_path: Path) ->
         "group_vars/all/secret.yml": vault_encrypted(
             "opennebula_objects_user_passwords: {belle: own}"
         ),
-        "group_vars/ha_pacemaker.yml": "control_ha_fence_delay: 45",
+        "group_vars/pair_pacemaker.yml": "pair_pacemaker_fence_delay: 45",
         "play.yml": json.dumps(play),
     }
     example_site_with(tmp_path, files)
@@ -151,12 +102,6 @@ def test_encrypted_group_vars_need_password_only_for_that_group(tmp_path: Path) 
         ),
         ("group_vars/all.yml", "heartbeat_deadtim: 1", "did you mean 'pair_heartbeat_deadtime'?"),
         ("group_vars/all.yml", "rocci_commit: abc", "no role reads rocci_commit"),
-        (
-            "host_vars/control1.yml",
-            "heartbeat_deadtime: 45",
-            "heartbeat_deadtime is now called pair_heartbeat_deadtime; the old name still works",
-        ),
-        ("group_vars/ha_heartbeat.yml", "", "the group ha_heartbeat is now called pair_heartbeat"),
         (
             "group_vars/hypervisors.yml",
             "a: 1",

@@ -56,7 +56,7 @@ def test_first_backup_needs_init_and_is_readable_with_restic(bench, restic, tmp_
         assert not (tmp_path / "repository").exists()
         assert "no backup was made" in bench.b2ct("verify", "control1", "--only", "backup").stdout
         assert PASSWORD not in bench.b2ct("backup", "--init").output
-        assert "authority, database, images, opennebula\n" in bench.b2ct("backups").stdout
+        assert "authority, database, images, opennebula\n" in bench.b2ct("backup list").stdout
         assert "warning" not in bench.b2ct("verify", "control1", "--only", "backup").stdout
     monkeypatch.delenv("RESTIC_PASSWORD")
     saved_files = read_part_with_restic(restic, "authority") | read_part_with_restic(
@@ -148,7 +148,7 @@ def test_sqlite_is_dumped_while_oned_writes(bench):
         ("sftp://10.20.0.11:22//srv", "is on control1"),
         ("rest:https://node1.example.org:8000/", "is on node1"),
         ("rest:https://ada:secret@backup.example.org/", "the address holds a password"),
-        ("backups", "an absolute path on the workstation"),
+        ("backup list", "an absolute path on the workstation"),
     ],
 )
 def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address, message):

@@ -39,8 +39,8 @@ def test_backup_of_new_cloud_needs_consent_and_keeps_old_backup(backup_site, ben
     backup_site.add_image("os")
     bench.stage.add_vm("node1")
     backup_site.backup()
-    assert "OpenNebula 7.4.0, machines: 1, images: 1" in bench.b2ct("backups").stdout
-    (first,) = json.loads(bench.b2ct("backups", "--json").stdout)["backups"]
+    assert "OpenNebula 7.4.0, machines: 1, images: 1" in bench.b2ct("backup list").stdout
+    (first,) = json.loads(bench.b2ct("backup list", "--json").stdout)["backups"]
     bench.put("control1", ONE_KEY_FILE, "deployed by mistake\n")
     assert "another cloud" in backup_site.backup(code=2)
     bench.put("control1", ONE_KEY_FILE, "the first cloud\n")
@@ -85,7 +85,7 @@ def test_backup_by_older_b2ct_is_listed_reused_and_retained(backup_site, bench):
         "images": [f"{DATASTORES}/1/os"],
     }
     backup_site.save_legacy_backup("0ld", parts)
-    assert "Ceph" in bench.b2ct("backups").stdout
+    assert "Ceph" in bench.b2ct("backup list").stdout
     bench.put("control1", ONE_KEY_FILE, "deployed by mistake\n")
     assert "another cloud" in backup_site.backup(code=2)
     bench.put("control1", ONE_KEY_FILE, "the first cloud\n")
@@ -351,4 +351,4 @@ def test_retention_keeps_good_backup_over_those_without_oned(backup_site, bench)
     assert [saved_backup.about.machines for saved_backup in backup_site.complete_backups()][:1] == [
         1
     ]
-    assert "oned did not answer" in bench.b2ct("restore", "--replace", "--dry-run", code=1).output
+    assert "oned did not answer" in bench.b2ct("restore", "--consent", "--dry-run", code=1).output

@@ -55,10 +55,10 @@ def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take
         repositories[month] = take_backup(month[:3])
     restore_site.lose_control_node()
     restore_site.bench.put("control1", "var/lib/one/one.db", "the first")
-    run_restore(restore_site, "--replace")
+    run_restore(restore_site, "--consent")
     restore_site.bench.put("control1", f"{folder}/disk.1", "its user's work")
     take_backup.use(repositories["december"])
-    output = run_restore(restore_site, "--replace", "--backup", "dec")
+    output = run_restore(restore_site, "--consent", "--backup", "dec")
     assert control_file_texts(restore_site, f"{folder}/disk.?") == ["december", "its user's work"]
     assert f"differ from the backup's: /{folder}/disk.1" in output
     assert control_file_texts(restore_site, f"var/**/{folder.removeprefix('var/')}/disk.0*") == [
@@ -75,21 +75,21 @@ def test_restoring_right_backup_after_wrong_one_loses_no_data(restore_site, take
 def test_replace_is_not_remembered_and_give_up_works_only_early(
     restore_site, take_backup, monkeypatch
 ):
-    """A rerun needs ``--replace`` again; ``give-up`` fails once the database has been touched."""
+    """A rerun needs ``--consent`` again; ``give-up`` fails once the database has been touched."""
     repository = take_backup()
     live_database = restore_site.file.read_bytes()
     with monkeypatch.context() as patch:
         patch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
-        run_restore(restore_site, "--replace", code=1)
+        run_restore(restore_site, "--consent", code=1)
     assert "control1 still has OpenNebula's database" in run_restore(restore_site, code=2)
     restore_site.bench.b2ct("give-up")
     assert restore_site.file.read_bytes() == live_database and not restore_site.events
     assert "no operation is unfinished" in restore_site.bench.b2ct("give-up").output
     repository.failing_part = "images"
-    run_restore(restore_site, "--replace", code=1)
+    run_restore(restore_site, "--consent", code=1)
     assert "begun to replace database" in restore_site.bench.b2ct("give-up", code=2).output
     assert "left the database unfinished" in run_restore(
-        restore_site, "--replace", "--only", "authority", code=2
+        restore_site, "--consent", "--only", "authority", code=2
     )
 
 
@@ -118,9 +118,9 @@ def test_restore_takes_over_unfinished_database_dump_restore(restore_site, take_
     )
     assert "may be incomplete" in restore_site.bench.b2ct("give-up", code=2).output
     assert "left the database unfinished" in run_restore(
-        restore_site, "--replace", "--only", "images", code=2
+        restore_site, "--consent", "--only", "images", code=2
     )
-    run_restore(restore_site, "--replace", "--only", "database")
+    run_restore(restore_site, "--consent", "--only", "database")
     assert "no operation is unfinished" in restore_site.bench.b2ct("give-up").output
 
 
@@ -142,7 +142,7 @@ def test_restore_does_not_bring_back_a_rotated_key(restore_site, take_backup, co
         restore_site.lose_control_node()
     elif control_state != "living":
         restore_site.bench.put("control1", "var/lib/one/.one/one_key", "another")
-    output = run_restore(restore_site, "--replace")
+    output = run_restore(restore_site, "--consent")
     is_restored = [(restore_site.control / file).read_text() == FILES[file] for file in key_files]
     assert is_restored == [control_state == "deployed by mistake", control_state != "living"]
     assert ("ssh key was replaced after the backup" in output) != is_restored[0]
@@ -197,7 +197,7 @@ def test_restore_beside_surviving_database_uses_vault_password(
     ):
         run_restore(
             restore_site,
-            "--replace",
+            "--consent",
             "--only",
             "authority",
             "--only",
@@ -246,7 +246,7 @@ def test_hypervisors_with_newer_opennebula_are_not_redeployed(
     take_backup()
     restore_site.bench.data["opennebula"]["version"] = "7.0"
     restore_site.bench.save()
-    output = restore_site.bench.b2ct("restore", "--replace", code=2).output
+    output = restore_site.bench.b2ct("restore", "--consent", code=2).output
     assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in output
     assert 'set opennebula.version to "7.4", and run the command again' in output
     restore_site.lose_control_node()
@@ -287,7 +287,7 @@ def test_front_end_older_than_backup_is_advised_to_upgrade(restore_site, take_ba
     """The backup is of 7.4.0; the file ``opennebula`` holds the fake node's package version."""
     take_backup()
     restore_site.bench.put("control1", "opennebula", "7.0.2-1\n")
-    output = restore_site.bench.b2ct("restore", "--replace", code=2).output
+    output = restore_site.bench.b2ct("restore", "--consent", code=2).output
     assert "line of 7.4.0 in site.yml, install control1 again, or run: b2ct upgrade" in output
 
 
@@ -304,7 +304,7 @@ def test_missing_part_is_reported_and_missing_database_refused(restore_site, tak
     del repository.parts["authority"]
     assert "has no part authority" in run_restore(restore_site)
     del repository.parts["database"]
-    assert "has no part database" in run_restore(restore_site, "--replace", code=2)
+    assert "has no part database" in run_restore(restore_site, "--consent", code=2)
 
 
 @pytest.mark.parametrize(
@@ -407,7 +407,7 @@ def test_symlinks_in_datastore_do_not_hide_a_newer_qcow2_disk(restore_site, take
     (restore_site.control / DATASTORES / "0").rename(restore_site.control / "srv/shared")
     (restore_site.control / DATASTORES / "0").symlink_to("/srv/shared")
     assert f"differ from the backup's: /{folder}/disk.0.snap/0" in run_restore(
-        restore_site, "--replace"
+        restore_site, "--consent"
     )
     assert control_file_texts(restore_site, "srv/shared/*/disk.0.snap/0*") == ["its user's work"]
 
@@ -452,7 +452,7 @@ def test_database_is_loaded_although_a_galera_member_is_lost(restore_site, take_
     take_backup()
     restore_site.lose_control_node()
     restore_site.bench.put("node2", "down")
-    assert "loaded on control1" in run_restore(restore_site, "--lost", "node2", code=1)
+    assert "loaded on control1" in run_restore(restore_site, "--is-off", "node2", code=1)
 
 
 def test_dump_restore_is_refused_while_a_control_node_is_down(bench):
@@ -471,7 +471,7 @@ def test_damaged_part_does_not_block_restoring_other_parts(restore_site, take_ba
     restore_site.lose_control_node()
     run_restore(restore_site, "--only", "authority")
     assert control_file_texts(restore_site, "etc/b2ct/ca/key.pem") == [FILES["etc/b2ct/ca/key.pem"]]
-    assert "has broken" in restore_site.bench.b2ct("restore", "--replace", code=2).output
+    assert "has broken" in restore_site.bench.b2ct("restore", "--consent", code=2).output
 
 
 def test_hypervisor_with_unfinished_update_is_not_redeployed(

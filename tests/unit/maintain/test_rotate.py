@@ -80,7 +80,7 @@ def test_rotation_is_refused_if_it_could_get_a_member_fenced(bench, running_clus
             (bench.nodes / file).unlink()
 
 
-@pytest.mark.parametrize("arguments", [["pair"], ["oneadmin", "--node", "node1"]])
+@pytest.mark.parametrize("arguments", [["pair"], ["oneadmin", "node1"]])
 def test_rotate_refuses_missing_ha_pair_and_inapplicable_option(bench, arguments):
     bench.b2ct("rotate", *arguments, code=2)
 

@@ -184,7 +184,7 @@ def test_stale_record_on_a_node_does_not_block_deploying_it(bench, monkeypatch):
     down_marker.unlink()
     monkeypatch.setattr(Receipts, "all_roles", lambda *_: (_ for _ in ()).throw(Killed))
     with pytest.raises(Killed):
-        bench.b2ct("deploy", "--limit", "node3", "--stage", "base")
+        bench.b2ct("deploy", "node3", "--stage", "base")
 
 
 @pytest.mark.slow

@@ -566,7 +566,7 @@ def test_drained_hypervisor_that_is_off_is_upgraded_later(site):
     assert_upgraded(site)
 
 
-@pytest.mark.parametrize("options", [(), ("--stage", "base"), ("--limit", "node1")])
+@pytest.mark.parametrize("options", [(), ("--stage", "base"), ("node1",)])
 def test_deploy_refuses_version_mismatch_even_for_a_new_node(site, options):
     """node1 has no packages yet, but control1 has 7.0.2 while site.yml says 7.4."""
     install(site, "7.0.2")

@@ -141,10 +141,6 @@ def test_merge_removes_a_fencing_level_that_is_no_longer_desired() -> None:
     assert merged(two_level_cib, DESIRED).count("<fencing-level") == 1
 
 
-def test_resource_listed_as_absent_is_removed() -> None:
-    assert "by-hand" not in merged(CIB, {"absent": ["by-hand"]})
-
-
 def test_text_form_of_the_cib_hides_passwords() -> None:
     assert "hush-hush" in merged(CIB, DESIRED)
     assert "hush-hush" not in diff_text(merged(CIB, DESIRED))
@@ -323,13 +319,6 @@ def test_pending_node_whose_pacemaker_has_not_started_counts_as_offline() -> Non
 def test_crm_mon_output_that_is_not_xml_is_an_error() -> None:
     with pytest.raises(ValueError, match="did not print XML"):
         parse_crm_mon("Connection failed")
-
-
-def test_absent_fencing_level_constraint_and_device_are_removed() -> None:
-    absent = ["fl-node1-1", "location-fence-node1-1-node1", "fence-node1-1"]
-    remaining_cib = merged(merged(CIB, DESIRED), {"absent": absent})
-    assert "fence-node1" not in remaining_cib
-    assert "by-hand" in remaining_cib
 
 
 def test_stopped_group_member_also_stops_the_members_after_it() -> None:

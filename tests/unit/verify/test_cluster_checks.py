@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from pathlib import Path
-from xml.etree import ElementTree
 
 import pytest
 from testinfra.backend.base import CommandResult
@@ -13,12 +11,11 @@ from testinfra.backend.base import CommandResult
 from b2ct.clusters import fencing, pair, san
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.clusters.pair_nodes import PairNodes
-from b2ct.compat.old_names import Kind, old_names
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import Hosts
-from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
+from b2ct.verify import find_areas, verify
 from tests.support.clusters import pair_answers, san_answers, sbd_answers
 from tests.support.sites.ha import SITE as PAIR
 from tests.support.sites.sbd import VALID_SBD_SITE as CLUSTER
@@ -117,78 +114,3 @@ def test_verify_and_status_report_the_same_san_and_fencing_problems(
     assert "fencing is switched off: set stonith-enabled=true" in problems
     assert any("sees disk2 on 0 of" in problem for problem in problems)
     assert verify_problems(hosts, site_file, "cluster", "san", "sbd") == problems
-
-
-@pytest.mark.parametrize(
-    ("site_text", "reply", "node", "areas", "failing_check"),
-    [
-        (PAIR, pair_reply, "control1", ("ha",), "test_copies_are_connected"),
-        (CLUSTER, cluster_reply, "node1", ("cluster", "san", "sbd"), "test_slots"),
-    ],
-    ids=["pair", "cluster"],
-)
-def test_old_check_name_gets_its_successors_outcome_in_json_and_junit(
-    write_fake_site: Callable[[str, Reply], Path],
-    site_text: str,
-    reply: Reply,
-    node: str,
-    areas: tuple[str, ...],
-    failing_check: str,
-) -> None:
-    """For compatibility, JSON and JUnit reports still list checks under their former names.
-
-    Such a row names its successors in ``same_as``, and has its title in ``words``. It is left out
-    of the JSON counts, and of the text and HTML reports.
-    """
-    site_file = write_fake_site(site_text, reply)
-    loaded_site = load_site(site_file)
-    report = verify(
-        loaded_site, fleet(site_file, [node], VaultOptions()), find_areas(site_file.parent, areas)
-    )
-    json_report = json.loads(json_text(report))
-    rows = json_report["hosts"][0]["checks"]
-    failed = {
-        (check_row["area"], check_row["name"])
-        for check_row in rows
-        if check_row["outcome"] == "failed"
-    }
-    old_checks = {check_row["name"]: check_row for check_row in rows if "same_as" in check_row}
-    assert set(old_checks) == {
-        old_name.old for old_name in old_names(Kind.CHECK) if old_name.within in areas
-    }
-    assert old_checks[failing_check]["outcome"] == "failed"
-    assert {check_row["outcome"] for check_row in old_checks.values()} == {"passed", "failed"}
-    for check_row in old_checks.values():
-        successor_failed = any((check_row["area"], name) in failed for name in check_row["same_as"])
-        assert check_row["outcome"] == ("failed" if successor_failed else "passed")
-    assert sum(json_report["counts"].values()) == len(rows) - len(old_checks)
-    title = old_checks[failing_check]["words"]
-    junit_xml = ElementTree.fromstring(junit(report))
-    assert junit_xml.find(f".//testcase[@name='{title}']/failure") is not None
-    assert junit_xml.get("tests") == str(len(rows))
-    assert title not in text(report) + html(report, loaded_site)
-
-
-def test_old_ha_check_names_run_no_extra_commands_and_can_be_disabled(
-    write_fake_site: Callable[[str, Reply], Path], tmp_path: Path
-) -> None:
-    """``old_checks`` repeats results under the checks' former names, for compatibility.
-
-    The log gets a dot per command, so equal runs with and without those names double it.
-    """
-    command_log = tmp_path / "asked"  # a file, because the checks run in another process
-
-    def reply(address: str, command_line: str) -> str:
-        with command_log.open("a") as stream:
-            stream.write(".")
-        return pair_reply(address, command_line)
-
-    site_file = write_fake_site(PAIR, reply)
-    hosts = fleet(site_file, ["control1"], VaultOptions())
-    areas = find_areas(site_file.parent, ["ha"])
-    assert verify(load_site(site_file), hosts, areas).hosts[0].old_checks
-    command_count = len(command_log.read_text())
-    assert (
-        not verify(load_site(site_file), hosts, areas, Limits(old_checks=False)).hosts[0].old_checks
-    )
-    assert len(command_log.read_text()) == 2 * command_count

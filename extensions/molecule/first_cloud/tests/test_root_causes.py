@@ -217,7 +217,7 @@ def test_deploy_reports_syntax_error_in_oned_conf() -> None:
     """Append a line without "=". Once the line is repaired, the deployment succeeds."""
     with repaired_afterwards("control1", "sed -i '$d' /etc/one/oned.conf"):
         run_on("control1", "echo 'MAX_CONN_BACKLOG 30' >>/etc/one/oned.conf")
-        options = ("--stage", "opennebula", "--limit", "control1", "--full")
+        options = ("--stage", "opennebula", "control1", "--full")
         result = run_unchecked("b2ct", "deploy", "torino", *options)
         assert result.returncode == 1
         assert "an = is expected after MAX_CONN_BACKLOG" in result.stdout + result.stderr

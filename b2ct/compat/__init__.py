@@ -1,1 +1,0 @@
-"""Backward compatibility: names from earlier releases that still work."""

@@ -1,3 +1,0 @@
----
-# Written by tools/old-names: change b2ct/compat/old_names.py.
-{}
