@@ -1,6 +1,6 @@
 """End a command with a uniform error when all nodes are unreachable.
 
-docs/reference/compatibility.md lists the exit codes.
+docs/reference/compatibility.md lists the commands' reports.
 """
 
 from __future__ import annotations
@@ -24,16 +24,6 @@ from b2ct.text.console import say
 if TYPE_CHECKING:
     from b2ct.remote.unreachable import SiteUnreachable
 
-#: For compatibility, these commands exit with 2 if the site is unreachable and they have not
-#: started any work. All other commands exit with 1.
-_EXIT_2_COMMANDS: Final = frozenset(
-    {
-        *("image capture", "vm try", "vm import", "vm export", "usage", "idle", "backup"),
-        *("restore", "update", "upgrade", "node drain", "node resume", "node remove", "evacuate"),
-        *("rotate", "user list", "user ban", "user unban", "ha switch", "ha drill", "disk replace"),
-        *("fence status", "fence test", "database restore", "workers handover", "workers probe"),
-    }
-)
 _OFFLINE_NODE_COMMANDS: Final = frozenset({"install", "startup"})
 _ACCESS_KEY: Final = "b2ct.access"
 
@@ -64,13 +54,10 @@ def needs_nodes(command: Command) -> Command:
 
 
 @contextlib.contextmanager
-def exit_if_unreachable(
-    print_report: Callable[[SiteUnreachable], None], *, refused: bool = True
-) -> Iterator[None]:
+def exit_if_unreachable(print_report: Callable[[SiteUnreachable], None]) -> Iterator[None]:
     """Exit with the "no node answers" error if the block fails and no node is reachable.
 
-    With ``--json``, ``print_report`` first prints the command's JSON output. For ``refused``, see
-    :func:`exit_unreachable`.
+    With ``--json``, ``print_report`` first prints the command's JSON output.
     """
     try:
         yield
@@ -79,7 +66,7 @@ def exit_if_unreachable(
             raise
         if click.get_current_context().params.get("as_json"):
             print_report(unreachable)
-        exit_unreachable(unreachable, refused=refused)
+        exit_unreachable(unreachable)
 
 
 def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[None]:
@@ -98,7 +85,7 @@ def fail_stage_if_unreachable(stage: str) -> contextlib.AbstractContextManager[N
         )
         Json(sys.stdout).ended(StageEnd(stage, 0.0, tuple(failures)))
 
-    return exit_if_unreachable(print_failed_stage, refused=False)
+    return exit_if_unreachable(print_failed_stage)
 
 
 def detect_unreachable_site(*, ask: bool = False) -> SiteUnreachable | None:
@@ -130,11 +117,7 @@ def print_json(report: dict[str, Any]) -> None:
     click.echo(json.dumps(report, indent=2))
 
 
-def exit_unreachable(unreachable: SiteUnreachable, *, refused: bool = False) -> NoReturn:
-    """Print the "no node answers" error, and exit with code 1 or 2.
-
-    ``refused`` means that the command has not started its work. Only then do the commands in
-    ``_EXIT_2_COMMANDS`` exit with 2.
-    """
+def exit_unreachable(unreachable: SiteUnreachable) -> NoReturn:
+    """Print the "no node answers" error, and exit with code 1."""
     say(str(unreachable))
-    click.get_current_context().exit(2 if refused and command_name() in _EXIT_2_COMMANDS else 1)
+    click.get_current_context().exit(1)

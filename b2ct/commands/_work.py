@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from b2ct.remote.unreachable import SiteUnreachable
 
 _EXIT_CODES_HELP = (
-    "The exit code is 0 on success, 1 if a step failed (with --dry-run: if something blocks the"
-    " operation), 2 if nothing was started, and 130 after Ctrl-C. After a failure or an"
-    " interruption, you can run the command again."
+    "The exit code is 0 on success, 1 if a step failed or no node answers (with --dry-run: if"
+    " something blocks the operation), 2 if the work was refused, and 130 after Ctrl-C. After a"
+    " failure or an interruption, you can run the command again."
 )
 
 
@@ -84,7 +84,7 @@ def maintenance_command(
                 check=dry_run or urgent, command=name, reads_record=False,
             ):  # fmt: skip
                 make_plan = functools.partial(plan_function, running_site, **own_options)
-                work = _plan_work(running_site, name, make_plan, urgent=urgent, dry_run=dry_run)
+                work = _plan_work(running_site, name, make_plan, urgent=urgent)
                 if work.good and not dry_run:
                     if work.steps and ignored:
                         jobs = (step.job or work.job for step in work.steps)
@@ -120,12 +120,7 @@ def maintenance_with_checks(plan: Callable[..., Work]) -> Callable[..., None]:
 
 
 def _plan_work(
-    running_site: RunningSite,
-    name: str,
-    make_plan: Callable[[], Work],
-    *,
-    urgent: bool,
-    dry_run: bool,
+    running_site: RunningSite, name: str, make_plan: Callable[[], Work], *, urgent: bool
 ) -> Work:
     """Return the planned work of the command ``name``, or exit if no node is reachable.
 
@@ -154,10 +149,7 @@ def _plan_work(
     if not is_good_shutdown and (unreachable := detect_unreachable_site(ask=no_node_answered)):
         if click.get_current_context().params["as_json"]:
             print_empty_work(unreachable)
-        # A backup can run without nodes. For compatibility, it exits with 2 if none is reachable.
-        exit_unreachable(
-            unreachable, refused=name == "backup" or (bool(work.obstacles) and not dry_run)
-        )
+        exit_unreachable(unreachable)
     return work
 
 

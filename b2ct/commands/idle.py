@@ -20,8 +20,8 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
     The list includes VMs that were undeployed, are waiting to be woken, or are awake. The command
     changes nothing: the front-end itself applies the idle section of site.yml.
 
-    The exit code is 1 if something needs an admin, such as an owner without an email address, and 2
-    for bad input or if the front-end is unreachable.
+    The exit code is 1 if something needs an admin, such as an owner without an email address, or if
+    no node answers. It is 2 for bad input, or if only other nodes than the front-end answer.
 
     \b
     Example:

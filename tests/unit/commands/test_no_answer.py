@@ -53,12 +53,20 @@ REQUIRED_ARGUMENTS = {
     "fence test": "--consent",
 }
 PAGE = (ROOT / "docs/reference/compatibility.md").read_text()
-DOCUMENTED_CASES = [
-    (f"{name}{option}", int(code), "short" in report)
-    for names, real, dry, report in re.findall(r"(?m)^\| (`.*`) \| (\d) \| ?(\d?) \|(.*)", PAGE)
-    for name in re.findall(r"`(.*?)`", names)
-    for option, code in (("", real), (" --dry-run", dry))
-    if code
+WITH_NORMAL_REPORT = re.findall(
+    r"`(.*?)`", PAGE.partition("normal report:")[2].partition("\n\n")[0]
+)
+#: `startup` and `install` wait for the nodes, and `rehearse` uses lab VMs.
+LOGGING_IN = {
+    name for name, parameter in VISIBLE_PARAMETERS if "--ask-become-pass" in parameter.opts
+} - {"startup", "install", "rehearse"}
+WITH_DRY_RUN = {name for name, parameter in VISIBLE_PARAMETERS if "--dry-run" in parameter.opts}
+COMMAND_LINES = [
+    *sorted(LOGGING_IN),
+    *(f"{name} --dry-run" for name in sorted(LOGGING_IN & WITH_DRY_RUN)),
+    "database restore FILE",
+    "rotate serveradmin",
+    "rotate serveradmin --dry-run",
 ]
 
 
@@ -112,48 +120,22 @@ def run_b2ct(line: str, *options: str) -> Result:
     return CliRunner().invoke(main, argv, catch_exceptions=False)
 
 
-def test_compatibility_page_lists_every_command_that_logs_in() -> None:
-    """docs/reference/compatibility.md has a table of exit codes for an unreachable site.
-
-    A command logs in to nodes if it has ``--ask-become-pass``. The table omits `startup` and
-    `install`, which wait for the nodes, and `rehearse`, which uses lab VMs.
-    """
-    logging_in = {
-        name for name, command in VISIBLE_PARAMETERS if "--ask-become-pass" in command.opts
-    }
-    assert {command_of(line) for line, *_ in DOCUMENTED_CASES} == logging_in - {
-        "startup",
-        "install",
-        "rehearse",
-    }
-    with_dry_run = {
-        name for name, command in VISIBLE_PARAMETERS if "--dry-run" in command.opts
-    } & logging_in
-    listed = {command_of(line) for line, *_ in DOCUMENTED_CASES if line.endswith("--dry-run")}
-    assert listed == with_dry_run - {"startup", "install"}
-
-
 @pytest.mark.slow
 @pytest.mark.usefixtures("fake_repository")
-@pytest.mark.parametrize(
-    ("line", "code", "has_short_report"),
-    DOCUMENTED_CASES,
-    ids=[case[0] for case in DOCUMENTED_CASES],
-)
-def test_json_mode_gives_documented_exit_code_and_report(
-    line: str, code: int, has_short_report: bool
-) -> None:
+@pytest.mark.parametrize("line", COMMAND_LINES)
+def test_every_command_exits_with_1_and_prints_its_documented_report(line: str) -> None:
     """With no node reachable, each command behaves as compatibility.md says.
 
     A short report replaces the command's normal one, and has each node's SSH error under
     ``silent``.
     """
     result = run_b2ct(line, "--json")
-    assert result.exit_code == code, result.output
+    assert result.exit_code == 1, result.output
     assert result.stderr.endswith(EXPECTED_ERROR)
     assert not re.search("note:|hint:", result.stderr.removesuffix(EXPECTED_ERROR))
     report = json.loads(result.stdout)
     assert SSH_ERROR in result.stdout and not report.get("good")
+    has_short_report = command_of(line) not in WITH_NORMAL_REPORT
     assert (report.get("silent", {}).get("cache1") == SSH_ERROR) == has_short_report
 
 
@@ -166,7 +148,7 @@ def test_text_mode_prints_only_the_unreachable_error(line: str) -> None:
 def test_site_with_single_control_node_prints_the_same_error(site_dir: Path, line: str) -> None:
     (site_dir / "site.yml").write_text(BASE)
     result = run_b2ct(line)
-    assert (result.exit_code, result.output) == (2, EXPECTED_ERROR)
+    assert (result.exit_code, result.output) == (1, EXPECTED_ERROR)
 
 
 def test_site_is_not_reported_unreachable_if_one_node_answers(
