@@ -26,8 +26,7 @@ from b2ct.new import (
     read_defaults,
     write_site,
 )
-from b2ct.new.answers import BEST_TESTED, OPTIONS, Answers
-from b2ct.new.disk import ONLY_DISK
+from b2ct.new.answers import OPTIONS, Answers
 from b2ct.new.vault import CHAP
 
 #: Only root can open a USB key's device, and sudo does not search the admin's PATH.
@@ -45,12 +44,7 @@ def _field_options(command: Command) -> Command:
 @click.command()
 @site_argument
 @_field_options
-@click.option(
-    "--yes",
-    is_flag=True,
-    help="Use the defaults without prompting. For --release and --dns, they differ from the"
-    " prompt's suggestions.",
-)
+@click.option("--yes", is_flag=True, help="Use the defaults without prompting.")
 @vault_options
 def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None) -> None:
     """Create a commented site.yml for a new site.
@@ -81,9 +75,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     workstation_defaults = read_defaults(Path.home())
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
         _prompt_for_missing(values, workstation_defaults)
-    # This default is safe: the installer refuses a server that has several disks.
-    disk = ONLY_DISK if values["disk"] is None else values["disk"]
-    answers = check_answers(name, {**values, "disk": disk}, workstation_defaults)
+    answers = check_answers(name, values, workstation_defaults)
     site_vault = Vault(vault, file.parent / "vault.yml", is_new=True)
     if site_vault.failures and not site_vault.has_passwords:
         raise B2ctError(f"cannot get the vault password: {'; '.join(site_vault.failures)}")
@@ -113,9 +105,7 @@ def _prompt_for_missing(
         if values[field.key] is None and field.question:
             for line in field.preface:
                 click.echo(line)
-            suggestion = field.suggestion(workstation_defaults) or field.default(
-                workstation_defaults, answers
-            )
+            suggestion = field.default(workstation_defaults, answers)
             values.update(_prompt_for_field(field, suggestion, answers))
         value = values[field.key]
         try:
@@ -180,12 +170,6 @@ def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Ite
     if size_warning := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
         message, _hint = size_warning
         yield f"{message}; the rule at disk: in site.yml has that size"
-    if values["release"] is None:
-        yield (
-            f"without --release, the site gets {answers.release}, but Enterprise Linux was never"
-            f" installed in b2ct's tests; {BEST_TESTED} is the best tested release, which the"
-            " prompt suggests"
-        )
     if values["disk"] is None:
         yield (
             "without --disk, each server must have exactly one fixed disk of 100GB or more,"

@@ -51,9 +51,7 @@ _MIN_ADDRESSES: Final = 16
 #: The answer for the number of control nodes that makes an HA pair.
 _HA_CONTROL_COUNT: Final = "2"
 _SERVICES: Final = frozenset({"squid", "rocci"})
-#: Scripts rely on this default, so it stays, although the prompt suggests another release.
-DEFAULT_RELEASE: Final = ReleaseId.ALMALINUX_9.value
-BEST_TESTED: Final = ReleaseId.DEBIAN_13.value
+DEFAULT_RELEASE: Final = ReleaseId.DEBIAN_13.value
 #: The limits of the other releases, according to docs/test-evidence.md.
 OTHER_RELEASES: Final = (
     "debian-12 was installed, but never ran with the real OpenNebula.",
@@ -244,15 +242,10 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "release",
         "Release to install",
-        f"Release to install. The prompt suggests {BEST_TESTED}, which is the best tested. Without"
-        f" a prompt, as with --yes, the default is {DEFAULT_RELEASE}.",
+        f"Release to install. Default: {DEFAULT_RELEASE}, which is the best tested.",
         _check_release,
         lambda workstation, answers: DEFAULT_RELEASE,
-        suggestion=lambda workstation: BEST_TESTED,
-        preface=(
-            f"{BEST_TESTED} is the best tested release. (--yes would choose {DEFAULT_RELEASE}.)",
-            *OTHER_RELEASES,
-        ),
+        preface=(f"{DEFAULT_RELEASE} is the best tested release.", *OTHER_RELEASES),
     ),
     Field(
         "subnet",
@@ -272,11 +265,10 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "dns",
         "DNS servers, separated by commas",
-        "IPv4 addresses of the DNS servers, separated by commas. The prompt suggests this"
-        " workstation's; the default is the first of them.",
+        "IPv4 addresses of the DNS servers, separated by commas. Default: this workstation's, or"
+        " else the gateway.",
         list_of(fits_type(Address4)),
-        lambda workstation, answers: next(iter(workstation.name_servers), answers["gateway"]),
-        suggestion=lambda workstation: ", ".join(workstation.name_servers),
+        lambda workstation, answers: ", ".join(workstation.name_servers) or answers["gateway"],
     ),
     Field(
         "ntp",
@@ -315,6 +307,8 @@ FIELDS: Final[tuple[Field, ...]] = (
         " size, such as 'ssd 480GB'. Among identical disks, use its name in /dev/disk/by-path."
         f" For RAID 1 on two disks, begin with '{MIRROR}', as in '{MIRROR} ssd 480GB'.",
         check_system_disk,
+        # This default is safe: the installer refuses a server that has several disks.
+        lambda workstation, answers: ONLY_DISK,
         preface=(f"For RAID 1 on two disks, begin with '{MIRROR}', as in '{MIRROR} ssd 480GB'.",),
     ),
     Field(

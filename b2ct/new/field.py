@@ -36,8 +36,8 @@ class Field:
     """A question of `b2ct new`. Without a ``question`` text it is only an option.
 
     ``default`` returns the proposed answer, or "" if there is none. ``conflict`` returns why a
-    valid answer contradicts the earlier ones, or "". At a terminal, ``suggestion`` replaces the
-    default, and ``preface`` is shown above the question.
+    valid answer contradicts the earlier ones, or "". At a terminal, ``preface`` is shown above the
+    question.
 
     Scripts answer the questions in order, so a new question must depend on an answer that existing
     scripts do not give. At a prompt, that can be a second word, which answers the field named by
@@ -50,7 +50,6 @@ class Field:
     check: AnswerCheck
     default: Callable[[WorkstationDefaults, Mapping[str, str]], str] = lambda workstation, _: ""
     conflict: Callable[[Mapping[str, str]], str] = lambda answers: ""
-    suggestion: Callable[[WorkstationDefaults], str] = lambda workstation: ""
     preface: tuple[str, ...] = ()
     only: Condition | None = None
     second_word: str = ""

@@ -9,6 +9,7 @@ import re
 import shlex
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import jsonschema
 import pexpect
@@ -23,7 +24,7 @@ from b2ct.errors import ProblemsError
 from b2ct.load import VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
 from b2ct.model.paths import DATASTORES
-from b2ct.new import read_defaults
+from b2ct.new import WorkstationDefaults, read_defaults
 from b2ct.schema import schema_text
 from tests.support.sites.new_command import (
     REQUIRED_OPTIONS,
@@ -429,10 +430,22 @@ def test_without_disk_option_the_rule_selects_the_only_fixed_disk() -> None:
     assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
 
 
-def test_yes_defaults_to_almalinux_9_with_a_note_about_debian_13() -> None:
-    assert "debian-13 is the best tested" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
-    assert load_site(Path("inventories/torino")).install.release == "almalinux-9"
-    assert run_new("chosen", *REQUIRED_OPTIONS, "--release", "almalinux-9").stderr == ""
+def test_enter_at_every_prompt_writes_the_same_site_as_yes(monkeypatch: pytest.MonkeyPatch) -> None:
+    workstation = WorkstationDefaults(
+        "cloud.example.org", "ada", SSH_KEY, name_servers=("192.0.2.7", "192.0.2.8")
+    )
+    monkeypatch.setattr("b2ct.commands.new.read_defaults", lambda home: workstation)
+    file = Path("inventories/torino/site.yml")
+    assert run_new("torino", "--yes").exit_code == 0
+    with_yes = file.read_text()
+    file.unlink()
+    terminal = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr("b2ct.commands.new.sys", SimpleNamespace(stdin=terminal, stdout=terminal))
+    result = CliRunner().invoke(main, ["new", "torino"], input="\n" * 30)
+    assert "Release to install [debian-13]" in result.output
+    assert file.read_text() == with_yes
+    assert load_site(file).install.release == "debian-13"
+    assert len(load_site(file).site.dns.servers) == 2
 
 
 @pytest.mark.parametrize(

@@ -236,7 +236,6 @@ def test_answer_sequence_of_earlier_b2ct_releases_still_works(
         monkeypatch, "eno1", "only", *control_answers, "3", "10.20.0.100-10.20.0.109"
     )
     assert (result.exit_code, "Error" in result.output) == (0, False), result.output
-    assert "(--yes would choose almalinux-9.)" in result.output
     site = load_site(SITE_FOLDER)
     assert str(site.networks["service"].ipv4.vm_ranges[0].first) == "10.20.0.100"
     assert (site.install.release, site.san) == ("debian-13", None)
@@ -290,12 +289,6 @@ def test_san_without_ha_pair_prompts_for_the_bmc_user(monkeypatch: pytest.Monkey
     site = load_site(SITE_FOLDER)
     assert site.resolved["node1"].fence[0].options["username"] == "root"
     assert site.san.luns["disk1"].paths == 4
-
-
-def test_help_and_note_say_default_release_differs_from_suggested_one() -> None:
-    """``--yes`` chooses almalinux-9, while the interactive prompt suggests debian-13."""
-    assert "as with --yes, the default is almalinux-9" in " ".join(run_new("--help").output.split())
-    assert "which the prompt suggests" in run_new("torino", *REQUIRED_OPTIONS, "--yes").stderr
 
 
 def test_check_notes_a_bond_that_is_listed_as_a_nic() -> None:
