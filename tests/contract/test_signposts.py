@@ -28,6 +28,7 @@ EXEMPT_LISTS = {
     "docs/developers/working-on-b2ct.md",  # linked, not named
     "playbooks/opennebula.yml",  # the example has its own playbook
     "tests/contract/test_signposts.py",
+    "tests/releases/interface.txt",  # generated at a release
 }
 
 

@@ -1,6 +1,6 @@
 hosts: together
 includes: [known_hosts, opennebula_repository]
-reads: [ansible_host, fence_nodes, opennebula_objects_images, opennebula_repository_check_line]
+reads: [ansible_host, opennebula_objects_images, opennebula_repository_check_line]
 steps:
   downloads.yml: [opennebula_frontend_image_sources, opennebula_objects_images]
   peers.yml: [opennebula_frontend_peers]

@@ -81,9 +81,8 @@ EDITS_BY_ROLE = {
     "san": (("journals: 4", "journals: 5"), {"storage/san": "node1 node2"}),
     "fence": (
         ("username: b2ct", "username: admin"),
-        # The deprecated switch of the front-end's hook depends on the fence devices.
         dict.fromkeys(
-            ("ha/fence", "ha/cluster", "opennebula/fence", "opennebula/opennebula_frontend"),
+            ("ha/fence", "ha/cluster", "opennebula/fence"),
             HA_PAIR,
         )
         | {f"{stage}/pair_pacemaker": HA_PAIR for stage in ("ha", "database", "opennebula")},
