@@ -5,83 +5,15 @@ The same list is rendered as NetworkManager keyfiles, as ifcfg files or as Debia
 
 from __future__ import annotations
 
-import uuid
-from collections.abc import Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from enum import StrEnum
-from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
-from typing import Final, Literal
+from collections.abc import Container, Iterable, Sequence
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv6Address
 
 from b2ct.errors import B2ctError
-from b2ct.model import BondMode, Link, ResolvedNode, Role, Site
-from b2ct.model.networks.network import InfinibandMode, Route
+from b2ct.model import Link, ResolvedNode, Role, Site
 from b2ct.model.resolved import vlan_name
+from b2ct.shared.network.devices import Interface, IpConfig, Layer, connection_uuid
 from b2ct.shared.node.network_drivers import BRIDGING
-
-#: A fixed namespace, because connection UUIDs must not change from one rendering to the next.
-_UUID_NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")
-
-
-class Layer(StrEnum):
-    """The type of a network interface."""
-
-    NIC = "card"
-    BOND = "bond"
-    VLAN = "vlan"
-    BRIDGE = "bridge"
-
-
-@dataclass(frozen=True)
-class IpConfig:
-    """The IP configuration of one interface.
-
-    ``default4`` and ``default6`` say whether the default route may use the interface; only then is
-    a gateway set. With an ``ipv6`` address and no gateway, router advertisements are accepted.
-    """
-
-    ipv4: IPv4Interface | Literal["dhcp"] | None
-    gateway4: IPv4Address | None
-    default4: bool
-    ipv6: IPv6Interface | Literal["auto"] | None
-    gateway6: IPv6Address | None
-    default6: bool
-    dns: tuple[IPv4Address | IPv6Address, ...]
-    search: tuple[str, ...]
-    routes: tuple[Route, ...] = ()
-
-    def routes_of(self, version: int) -> list[Route]:
-        """Return the static routes of one IP version."""
-        return [route for route in self.routes if route.to.version == version]
-
-
-@dataclass(frozen=True)
-class Interface:
-    """One network device of the installed node.
-
-    ``controller`` names the bond or bridge that the interface is a port of. For a VLAN, ``parent``
-    names the underlying device and ``vlan`` is the tag. ``mac`` is set only for NICs, and only if
-    known. ``options`` are the bond options from site.yml. ``uplink`` means that the device carries
-    VLANs, and that OpenNebula also puts the device itself into a bridge.
-    """
-
-    name: str
-    layer: Layer
-    uuid: str
-    mtu: int
-    ip: IpConfig | None = None
-    controller: str | None = None
-    mac: str | None = None
-    mode: BondMode | None = None
-    parent: str | None = None
-    vlan: int | None = None
-    options: Mapping[str, str] = field(default_factory=dict)
-    infiniband: InfinibandMode | None = None
-    uplink: bool = False
-
-
-def connection_uuid(*names: str) -> str:
-    """Return a stable UUID for a connection, derived from names such as node and interface."""
-    return str(uuid.uuid5(_UUID_NAMESPACE, "/".join(names)))
 
 
 def install_links(node: ResolvedNode) -> tuple[Link, ...]:

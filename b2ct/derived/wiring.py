@@ -18,7 +18,7 @@ from b2ct.derived.cloud_resolved import (
     nat_network,
     virtual_networks,
 )
-from b2ct.derived.interfaces import Interface, Layer, interfaces
+from b2ct.derived.interfaces import interfaces
 from b2ct.derived.once import cache_per_site
 from b2ct.errors import B2ctError
 from b2ct.model.opennebula.cloud import VLAN, VXLAN, CloudNetwork
@@ -26,6 +26,7 @@ from b2ct.model.ports import ONE_VXLAN_PORT
 from b2ct.model.resolved import Link
 from b2ct.model.site import Site
 from b2ct.model.types import Role
+from b2ct.shared.network.devices import Interface, Layer
 from b2ct.shared.node.network_drivers import BRIDGING, NAT_BRIDGE
 
 KEEP_BRIDGE: Final = "keep_empty_bridge"

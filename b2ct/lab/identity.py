@@ -16,7 +16,8 @@ from b2ct.lab.plan import LOCAL_DISK_SERIAL, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.render.debian.network import hosts_file, network_files, node_addresses
+from b2ct.render.debian.network import hosts_file, node_addresses
+from b2ct.shared.network.networkd import networkd_files
 from b2ct.system.ssh_keys import KeyPair
 
 #: The settings of the fence agent in a guest.
@@ -41,7 +42,7 @@ def identity(
     node = site.resolved[guest.name]
     macs = {nic.name: nic.mac for nic in guest.nics}
     system_files = (
-        *network_files(interfaces(site, node)),
+        *networkd_files(interfaces(site, node)),
         hosts_file(site, node.name, node_addresses(node)),
     )
     files = [

@@ -17,9 +17,9 @@ from b2ct.load.usual_words import name_for_synonym
 from b2ct.load.working_form import corrected_form
 from b2ct.model import Site
 from b2ct.model.marks import DURATIONS, Unit
-from b2ct.model.networks.bonding import OPTIONS as BOND_OPTIONS
 from b2ct.model.nodes.releases import ReleaseId, release_hint
 from b2ct.model.types import PATTERNS, decimal_comma_problem
+from b2ct.shared.network.bonding import OPTIONS as BOND_OPTIONS
 from b2ct.text.suggest import misspelt
 
 _TEXT_TYPES = frozenset({"string_type", "enum", "literal_error", "is_instance_of"})

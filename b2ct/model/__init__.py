@@ -8,7 +8,6 @@ from b2ct.model.clusters.cluster import SBD_AGENT, WATCHDOG_PATHS_S, Sbd
 from b2ct.model.clusters.database import DatabaseMode
 from b2ct.model.clusters.ha import Ha, HaEngine, HaService
 from b2ct.model.clusters.san import Lun, San, SanDriver, SanTransport
-from b2ct.model.networks.bonding import BondMode
 from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
 from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
 from b2ct.model.nodes.fencing import (
@@ -38,6 +37,7 @@ from b2ct.model.services.cache import SquidFlavour
 from b2ct.model.services.rocci import Rocci
 from b2ct.model.site import Site
 from b2ct.model.types import Role, format_size
+from b2ct.shared.network.devices import BondMode
 
 __all__ = [
     "AGENTS_WITHOUT_POWER_OFF",

@@ -8,8 +8,8 @@ from __future__ import annotations
 from b2ct.data import collection_folder
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.nodes.kernel import ResolvedKernel, console_arguments
-from b2ct.render.parts import TargetFile
 from b2ct.render.views import UnknownServer
+from b2ct.shared.network.target_files import TargetFile
 
 
 def _kernel_settings(server: ResolvedNode | UnknownServer) -> ResolvedKernel:

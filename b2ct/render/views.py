@@ -32,13 +32,13 @@ from b2ct.model.resolved import network_routes
 from b2ct.render.parts import (
     DiskSelector,
     Fragment,
-    TargetFile,
     disk_rows,
     install_disk_selector,
     node_nic_entries,
     vlan_device,
 )
 from b2ct.render.rendered import Hashes
+from b2ct.shared.network.target_files import TargetFile
 
 #: The volumes of an unknown server if the site has no node of its kind.
 _DEFAULT_VOLUMES = {

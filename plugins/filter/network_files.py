@@ -6,15 +6,15 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ansible.errors import AnsibleFilterError
-
-try:
-    from b2ct.inventory.roles.network import parse_interfaces
-    from b2ct.render.debian import network as debian
-    from b2ct.render.el import network_files as el
-except ImportError as error:
-    IMPORT_ERROR: ImportError | None = error
-else:
-    IMPORT_ERROR = None
+from ansible_collections.b2ct.cloud.plugins.module_utils.network.keyfiles import (
+    UNUSED_NICS_DOWN,
+    keyfiles,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.network.networkd import (
+    networkd_files,
+    resolv_conf,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.network.variables import parse_interfaces
 
 DOCUMENTATION = r"""
 name: network_files
@@ -23,8 +23,6 @@ version_added: "0.2.0"
 description:
   - Makes the option C(files) of the module C(b2ct.cloud.network_stage) from the variables of the
     role C(network). The files are those that b2ct's install media write.
-requirements:
-  - the Python package b2ct, in the same Python as Ansible
 options:
   _input:
     description: The devices, as in C(network_interfaces).
@@ -79,24 +77,19 @@ def network_files(
     ``variables`` is the host's ``network_interfaces``. ``servers`` and ``search`` are its DNS
     servers and search domains.
     """
-    if IMPORT_ERROR is not None:
-        raise AnsibleFilterError(
-            f"the role network needs the Python package b2ct ({IMPORT_ERROR});"
-            " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
-        )
     try:
         interfaces = parse_interfaces(host, variables, servers, search)
     except ValueError as error:
         raise AnsibleFilterError(f"network_interfaces of {host}: {error}") from None
     if backend == "NetworkManager":
-        files = [*el.keyfiles(interfaces), el.UNUSED_NICS_DOWN]
+        files = [*keyfiles(interfaces), UNUSED_NICS_DOWN]
     elif any(interface.infiniband == "connected" for interface in interfaces):
         raise AnsibleFilterError(
             f"network_interfaces of {host}: systemd-networkd cannot set the mode connected"
         )
     else:
-        files = [*debian.network_files(interfaces)]
-        files += [debian.resolv_conf(servers, search)] if servers else []
+        files = [*networkd_files(interfaces)]
+        files += [resolv_conf(servers, search)] if servers else []
     macs = {interface.name: interface.mac or "" for interface in interfaces}
     return [
         {"path": file.path, "mode": file.mode, "content": _HEADER + file.text(macs)}

@@ -17,8 +17,8 @@ from b2ct.lab.plan import Guest, plan_lab
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import ReleaseId, Site
-from b2ct.render.debian.network import network_files
-from b2ct.render.el.network_files import keyfiles
+from b2ct.shared.network.keyfiles import keyfiles
+from b2ct.shared.network.networkd import networkd_files
 from tests.lab.marker import fill_disks
 from tests.lab.runs import log_progress
 from tests.opennebula.build import VENDOR
@@ -96,7 +96,7 @@ def _use_network_manager(site: Site, guest: Guest, identity_file: Path) -> None:
     """
     devices = interfaces(site, guest.node)
     macs = {nic.name: nic.mac for nic in guest.nics}
-    debian_paths = {network_file.path for network_file in network_files(devices)}
+    debian_paths = {network_file.path for network_file in networkd_files(devices)}
     identity = json.loads(identity_file.read_text())
     identity["files"] = [
         entry for entry in identity["files"] if entry["path"] not in debian_paths

@@ -10,9 +10,9 @@ from b2ct.check.report import Report, short_list
 from b2ct.check.setups import HardwareSetup, hardware_setups
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Attachment, BondMode, Site
-from b2ct.model.networks.bonding import option_problems
 from b2ct.model.networks.device_kinds import VirtualDevice, virtual_device
 from b2ct.model.resolved import vlan_name
+from b2ct.shared.network.bonding import option_problems
 from b2ct.text.suggest import did_you_mean
 
 _SYNTAX_BY_DEVICE_KIND = {

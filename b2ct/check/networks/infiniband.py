@@ -11,8 +11,8 @@ from b2ct.check.setups import HardwareSetup, hardware_setups
 from b2ct.derived.wiring import wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Network, Purpose, Role
-from b2ct.model.networks.network import InfinibandMode
 from b2ct.model.opennebula.cloud import VXLAN
+from b2ct.shared.network.devices import InfinibandMode
 
 _MAX_ETHERNET_MTU: Final = 9216
 #: InfiniBand's largest packet, less the 4 bytes of IPoIB's header (the kernel's ipoib.rst).

@@ -8,7 +8,6 @@ from typing import Final
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import VXLAN_OVERHEAD_BYTES, nat_network
-from b2ct.derived.interfaces import Interface, Layer
 from b2ct.derived.vlans import reserved_ids, vxlan_ids
 from b2ct.derived.wiring import (
     KEEP_BRIDGE,
@@ -23,6 +22,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, VLAN, VXLAN
 from b2ct.model.resolved import MAX_INTERFACE_NAME
+from b2ct.shared.network.devices import Interface, Layer
 from b2ct.shared.node.network_drivers import BRIDGING, NAT_BRIDGE
 from b2ct.text.suggest import did_you_mean
 

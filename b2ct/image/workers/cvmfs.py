@@ -13,8 +13,8 @@ from b2ct.errors import B2ctError
 from b2ct.image.archive import ThirdPartyRepo
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
-from b2ct.render.parts import TargetFile
 from b2ct.render.role import role_file, role_value
+from b2ct.shared.network.target_files import TargetFile
 
 _ROLE: Final = "cvmfs_client"
 _SIGNING_KEYS_VARIABLE: Final = "__cvmfs_client_signing_keys"

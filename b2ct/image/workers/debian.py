@@ -19,8 +19,8 @@ from b2ct.model.services.clouds import CloudKind
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
 from b2ct.render.logins import refuse_url_credentials
-from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import shell_quote_all
+from b2ct.shared.network.target_files import TargetFile
 from iso_builder.progress import Progress
 
 #: Debian's newest release has the drivers for every kind of VM that OpenNebula offers.

@@ -15,7 +15,7 @@ from b2ct.render.el.view import source_lines, system_lines, trust_lines
 from b2ct.render.environment import render_template
 from b2ct.render.logins import refuse_url_credentials
 from b2ct.render.package_access import access_lines
-from b2ct.render.parts import TargetFile
+from b2ct.shared.network.target_files import TargetFile
 
 #: The Enterprise Linux releases that workers can run.
 WORKER_RELEASES: Final = tuple(

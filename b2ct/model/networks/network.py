@@ -21,6 +21,7 @@ from b2ct.model.networks.addresses import (
     expand_range,
 )
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
+from b2ct.shared.network.devices import InfinibandMode
 
 
 class Purpose(StrEnum):
@@ -118,13 +119,6 @@ class Allowed(Model):
     protocol: Literal["tcp", "udp"] = Field(
         "tcp", description="Protocol of the ports; with neither setting, all protocols are open"
     )
-
-
-class InfinibandMode(StrEnum):
-    """How IP packets travel over InfiniBand."""
-
-    DATAGRAM = "datagram"
-    CONNECTED = "connected"
 
 
 class Infiniband(Model):

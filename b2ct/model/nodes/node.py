@@ -13,13 +13,13 @@ from b2ct.model.networks.addresses import (
     AnyAddress,
     parse_bare_address,
 )
-from b2ct.model.networks.bonding import BondMode
 from b2ct.model.nodes.bmc import Bmc
 from b2ct.model.nodes.fencing import FenceDevice
 from b2ct.model.nodes.kernel import KernelSettings
 from b2ct.model.nodes.releases import ReleaseId
 from b2ct.model.nodes.storage import Disk, DiskName, Volume, VolumeGroup, volume_groups
 from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeName, matching
+from b2ct.shared.network.devices import BondMode
 
 
 def _option_text(value: Any) -> Any:  # noqa: ANN401 - raw YAML value

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from b2ct.derived.sources import PackageSource, security_mirror
 from b2ct.model import Release, Site
 from b2ct.render.debian.facts import COMPONENTS, KEYRING
-from b2ct.render.parts import TargetFile
+from b2ct.shared.network.target_files import TargetFile
 
 _FOLDER = "/etc/apt/sources.list.d"
 

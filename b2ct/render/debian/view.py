@@ -25,7 +25,7 @@ from b2ct.render.debian.storage import (
     volume_lines,
 )
 from b2ct.render.package_access import access_lines
-from b2ct.render.parts import Fragment, TargetFile
+from b2ct.render.parts import Fragment
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import (
     Account,
@@ -35,6 +35,8 @@ from b2ct.render.views import (
     install_view,
     installed_json,
 )
+from b2ct.shared.network.networkd import networkd_files
+from b2ct.shared.network.target_files import TargetFile
 
 #: The fragment with the answers that the script gives the installer once it has chosen the disk.
 ANSWERS = "answers.cfg"
@@ -126,7 +128,7 @@ def _installation(site: Site, server: ResolvedNode | UnknownServer) -> Installat
     """
     if isinstance(server, ResolvedNode):
         directives = network.install_directives(site, server)
-        files = network.network_files(interfaces(site, server))
+        files = networkd_files(interfaces(site, server))
         addresses = network.node_addresses(server)
     else:
         directives = network.profile_directives(site, server)

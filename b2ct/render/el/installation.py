@@ -9,9 +9,10 @@ from b2ct.render import kernel
 from b2ct.render.el import network_files, network_install, unknown_network
 from b2ct.render.el.facts import GROUPS, ReleaseFacts
 from b2ct.render.el.storage import BootLoader, kept_mounts, needed_mib, raw_volumes, storage_lines
-from b2ct.render.parts import Fragment, TargetFile
+from b2ct.render.parts import Fragment
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Installation, UnknownServer, installed_json
+from b2ct.shared.network.target_files import TargetFile
 
 
 def installation(

@@ -10,19 +10,15 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Set
 from ipaddress import IPv4Interface
 
-from b2ct.derived.interfaces import (
-    IpConfig,
-    install_links,
-    link_for_dns,
-    link_ip_config,
-    name_servers,
-)
+from b2ct.derived.interfaces import install_links, link_for_dns, link_ip_config, name_servers
 from b2ct.errors import B2ctError
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.networks.network import Route
 from b2ct.render.el.facts import ReleaseFacts
-from b2ct.render.el.network_files import bond_options
-from b2ct.render.parts import Fragment, nic_placeholder, vlan_device
+from b2ct.render.parts import Fragment, vlan_device
+from b2ct.shared.network.devices import IpConfig
+from b2ct.shared.network.keyfiles import bond_options
+from b2ct.shared.network.target_files import nic_placeholder
 
 
 def network_lines(facts: ReleaseFacts, site: Site, node: ResolvedNode) -> tuple[str, ...]:

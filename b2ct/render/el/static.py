@@ -18,8 +18,8 @@ from b2ct.render.el.view import kickstart_view
 from b2ct.render.environment import render_template
 from b2ct.render.fragments import NumberedLine, kept_lines
 from b2ct.render.logins import refuse_url_credentials
-from b2ct.render.parts import mac_placeholder, nic_placeholder
 from b2ct.render.rendered import Hashes, Rendered
+from b2ct.shared.network.target_files import mac_placeholder, nic_placeholder
 
 #: The condition prefix that marks the lines for each firmware.
 _FIRMWARE_CONDITIONS = {"bios": "bios", "uefi": "efi"}

@@ -12,10 +12,12 @@ from ipaddress import IPv4Network
 
 from b2ct.model import Site
 from b2ct.render.el.facts import NetworkFiles, ReleaseFacts
-from b2ct.render.el.network_files import keyfile_routes, route_files
+from b2ct.render.el.network_files import route_files
 from b2ct.render.el.network_install import nameserver_options, routes_script, vlan_options
-from b2ct.render.parts import Fragment, TargetFile
+from b2ct.render.parts import Fragment
 from b2ct.render.views import UnknownServer
+from b2ct.shared.network.keyfiles import keyfile_routes
+from b2ct.shared.network.target_files import TargetFile
 
 _KEYFILE_FOLDER = "/etc/NetworkManager/system-connections"
 _IFCFG_FOLDER = "/etc/sysconfig/network-scripts"

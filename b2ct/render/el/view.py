@@ -13,13 +13,13 @@ from b2ct.model.nodes.install import SelinuxMode
 from b2ct.model.nodes.kernel import console_arguments
 from b2ct.render.el.facts import FACTS, ReleaseFacts, TimeStyle
 from b2ct.render.el.installation import installation, package_lines, post_install_packages
-from b2ct.render.el.network_files import UNUSED_NICS_DOWN
 from b2ct.render.el.summary import node_summary, site_summary
 from b2ct.render.package_access import access_lines
-from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import kickstart_quote as quote
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Account, InstallView, install_view
+from b2ct.shared.network.keyfiles import UNUSED_NICS_DOWN
+from b2ct.shared.network.target_files import TargetFile
 
 #: The CA certificates that the installer's programs trust.
 _CA_BUNDLE: Final = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"

@@ -13,7 +13,7 @@ argument_specs:
       - Refuses a change that would interrupt the last working link of a running cluster or HA pair.
       - If nothing differs, it changes nothing and starts no timer.
     examples: |
-      - name: Set a static address; needs the Python package b2ct on the controller
+      - name: Set a static address
         hosts: node1
         become: true
         vars:

@@ -1,10 +1,7 @@
 ---
 - name: Refuse to leave a host without a network
   ansible.builtin.assert:
-    that:
-      - network_interfaces | length > 0
-      # Without the Python package b2ct, this filter fails and says so.
-      - "[] | b2ct.cloud.network_files('networkd', inventory_hostname, [], []) is iterable"
+    that: network_interfaces | length > 0
     quiet: true
     fail_msg: >-
       network_interfaces is empty: {{ inventory_hostname }} would lose its network.

@@ -5,10 +5,7 @@ from __future__ import annotations
 import pytest
 
 from b2ct.model import Family
-from b2ct.shared.network_files import (
-    NETWORKD,
-    NETWORKMANAGER,
-)
+from b2ct.shared.network.files import NETWORKD, NETWORKMANAGER
 from tests.support.network.role_files import files_of_layout
 
 BACKENDS = {Family.EL: NETWORKMANAGER, Family.DEBIAN: NETWORKD}

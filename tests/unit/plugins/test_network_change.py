@@ -5,17 +5,14 @@ from __future__ import annotations
 import pytest
 
 from b2ct.model import Family
-from b2ct.shared.network_files import (
+from b2ct.shared.network.files import (
     Activation,
     parse_devices,
     plan_activation,
     shadowing_files,
     strip_comments,
 )
-from b2ct.shared.network_ifupdown import (
-    COMMENT_PREFIX,
-    comment_out_devices,
-)
+from b2ct.shared.network.ifupdown import COMMENT_PREFIX, comment_out_devices
 from tests.support.network.changes import (
     BACKENDS,
     NIC_BY_MAC,

@@ -15,17 +15,8 @@ import yaml
 
 from b2ct.model import Family
 from b2ct.shared.cluster_links import Link
-from b2ct.shared.network_files import (
-    NETWORKD,
-    Device,
-    needs_networkd_restart,
-    parse_devices,
-)
-from b2ct.shared.network_outage import (
-    interrupted_devices,
-    is_cut,
-    with_upper_devices,
-)
+from b2ct.shared.network.files import NETWORKD, Device, needs_networkd_restart, parse_devices
+from b2ct.shared.network.outage import interrupted_devices, is_cut, with_upper_devices
 from tests.support.network.changes import (
     BACKENDS,
     NIC_BY_MAC,

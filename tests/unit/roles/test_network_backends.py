@@ -14,7 +14,7 @@ import pytest
 from ansible.errors import AnsibleFilterError
 
 from b2ct.inventory import inventory
-from b2ct.model.networks.bonding import OPTIONS
+from b2ct.shared.network.bonding import OPTIONS
 from b2ct.verify.checks import test_network as checks
 from tests.support.installers.network_manager import rejected_keyfiles
 from tests.support.network.role_files import role_files

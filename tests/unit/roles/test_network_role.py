@@ -11,8 +11,8 @@ from ansible.errors import AnsibleFilterError
 
 from b2ct.derived.interfaces import interfaces
 from b2ct.model import Family
-from b2ct.render.debian.network import network_files as debian_files
-from b2ct.render.el.network_files import keyfiles
+from b2ct.shared.network.keyfiles import keyfiles
+from b2ct.shared.network.networkd import networkd_files
 from tests.support.installers.network_manager import rejected_keyfiles
 from tests.support.network.role_files import RELEASES, files_of_layout, role_files
 from tests.support.sites.network_sites import NETWORK_LAYOUTS, site_with_layout
@@ -37,7 +37,7 @@ def test_role_writes_same_network_files_as_the_installer(layout: str, family: Fa
     site = site_with_layout(layout, RELEASES[family])
     devices = interfaces(site, site.resolved["node1"])
     macs = {device.name: device.mac or "" for device in devices}
-    installer_files = (keyfiles if family is Family.EL else debian_files)(devices)
+    installer_files = (keyfiles if family is Family.EL else networkd_files)(devices)
     files_from_role = files_of_layout(layout, family)
     assert {file.path: (file.mode, file.text(macs)) for file in installer_files} == {
         path: (mode, text.partition("\n")[2])

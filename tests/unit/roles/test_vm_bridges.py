@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
-from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import Device, lost_uplinks
 
 from b2ct.inventory import inventory
+from b2ct.shared.network.files import Device, lost_uplinks
 from tests.support.network import frames
 from tests.support.network.vm_network import Namespaces
 from tests.support.network.vm_network_guard import load_guest_firewall

@@ -11,7 +11,7 @@ from b2ct.derived.interfaces import interfaces
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.render.debian.network import network_files
+from b2ct.shared.network.networkd import networkd_files
 from tests.support.sites.site_texts import notes_of, problems_of
 from tests.support.sites.virtual_networks import (
     BRIDGED,
@@ -129,7 +129,7 @@ def test_vlan_trunk_device_is_configured_only_on_hypervisors(
     assert set(kvm1) - set(front) == added
     assert {(kvm1[name]["mtu"], kvm1[name].get("ipv4")) for name in added} == {(9000, None)}
     assert added - {"bond1"} <= set(site.resolved["kvm1"].used_nics)
-    files = network_files(interfaces(site, site.resolved["kvm1"]))
+    files = networkd_files(interfaces(site, site.resolved["kvm1"]))
     keep_master_files = [file.path for file in files if "KeepMaster=yes" in file.lines]
     assert sorted(path.rpartition("-")[2] for path in keep_master_files) == sorted(
         [f"{device}.network", "eno2.74.network"]

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
-from .cluster_links import Link
-from .network_files import (
+from ..cluster_links import Link
+from .files import (
     Device,
     ini_entries,
     plan_activation,

@@ -1,4 +1,4 @@
-"""Modes and options of the kernel's bonding driver.
+"""Options of the kernel's bonding driver.
 
 Names, values and limits are the kernel's (``drivers/net/bonding/bond_options.c``). Only the options
 that both NetworkManager and systemd-networkd 252 can set are included.
@@ -8,20 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
-from enum import StrEnum
 from ipaddress import IPv4Address
 from typing import Final
 
-from b2ct.text.suggest import did_you_mean
-
-
-class BondMode(StrEnum):
-    """Modes of the kernel's bonding driver that make sense for a site."""
-
-    ACTIVE_BACKUP = "active-backup"
-    LACP = "802.3ad"
-    BALANCE_ALB = "balance-alb"
-    BALANCE_XOR = "balance-xor"
+from ..suggest import did_you_mean
+from .devices import BondMode
 
 
 @dataclass(frozen=True)
