@@ -1,7 +1,7 @@
 """A testinfra backend that runs commands as root, over ssh with Ansible's settings.
 
 testinfra's own ``ansible`` backend expands no templates in variables, and has no sudo password.
-This one uses the settings that Ansible itself would use (see ``b2ct.remote.fleet``), runs ssh
+This one uses the settings that Ansible itself would use (see ``remote.ssh_settings``), runs ssh
 without a local shell, and gives each command a time limit.
 """
 

@@ -7,40 +7,21 @@ and the vault have the same effect as in a playbook.
 from __future__ import annotations
 
 import contextlib
-import json
 import os
-import re
-import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from b2ct.data import collection_folder
-from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError, ProblemsError
-from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.load.variable_files import refuse_retired_names
 from b2ct.remote.connection import Connection
 from b2ct.remote.own_collection import own_collection_path
-from b2ct.text import debug
+from b2ct.remote.ssh_settings import SshSettings, build_connection
+from b2ct.remote.variables import HostVariables, expand_variables
 from b2ct.text.suggest import did_you_mean
-
-#: Names of variables that hold secrets, besides those of the vault.
-_SECRET_NAMES = ("ansible_become_password", "ansible_become_pass", "ansible_password")
-#: Variables that Ansible adds to every host, and that no check needs.
-_MAGIC_VARIABLES = frozenset(
-    {
-        *("ansible_config_file", "ansible_playbook_python", "ansible_version", "groups"),
-        *("hostvars", "omit", "playbook_dir", "inventory_dir", "inventory_file", "role_names"),
-        *("vars", "environment", "ansible_facts", "ansible_check_mode", "ansible_diff_mode"),
-    }
-)
-_SSH_PLUGINS = frozenset({"ssh", "smart", "paramiko_ssh", "paramiko"})
-#: Matches a template that may read an injected fact variable, directly or through a lookup.
-_READS_FACT = re.compile(r"""\{[{%].*((ansible|facter|ohai)_|\b(template|vars)['"])""", re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -141,8 +122,7 @@ def select_hosts(
         hosts = inventory.matching(limit)
         secrets: dict[str, None] = {}  # an ordered set
         for host_name in hosts:
-            _, host_secrets = inventory.expanded(host_name)
-            secrets |= dict.fromkeys(host_secrets)
+            secrets |= dict.fromkeys(inventory.expanded(host_name).secrets)
     if not hosts:
         raise B2ctError(
             f"no host matches {limit!r}",
@@ -175,7 +155,7 @@ def _all_have_ssh_keys(inventory: _AnsibleInventory, hosts: Iterable[str]) -> bo
 
 def ssh_setting(name: str) -> str:
     """Return a setting of Ansible's ssh plugin, as it applies to a host without variables."""
-    return str(_SshSettings({})(name) or "")
+    return str(SshSettings({})(name) or "")
 
 
 def connection_lookup(file: Path, vault: VaultOptions, login: Login) -> Callable[[str], Connection]:
@@ -252,9 +232,7 @@ class _AnsibleInventory:
         with _ansible_errors():
             self._inventory = InventoryManager(loader=self._loader, sources=[str(file.absolute())])
             self._variables = VariableManager(loader=self._loader, inventory=self._inventory)
-            self._defaults = _role_defaults()
-        self._expansion_cache: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {}
-        self._fact_readers: set[str] = set()
+        self._expansion_cache: dict[str, HostVariables] = {}
 
     def fleet(self, names: Iterable[str], login: Login) -> Fleet:
         """Return a Fleet with a Target for each of the named hosts."""
@@ -305,199 +283,31 @@ class _AnsibleInventory:
     def target(self, name: str, login: Login) -> Target:
         """Return a host with its groups, its connection, and its non-secret variables."""
         with _ansible_errors():
-            variables, secrets = self.expanded(name)
-        unknown_names = frozenset(key for key, value in variables.items() if value is _UNKNOWN)
-        public_variables = {
-            key: value
-            for key, value in variables.items()
-            if not _is_secret(key) and key not in unknown_names
-        }
+            variables = self.expanded(name)
         groups = {str(group.name) for group in self._inventory.get_host(name).get_groups()}
         sorted_groups = ("all", *sorted(groups - {"all"}))
-        connection = _build_connection(name, variables, login)
         return Target(
             name,
             sorted_groups,
-            public_variables,
-            connection,
-            secrets,
-            unknown_names,
-            name in self._fact_readers,
+            variables.public(),
+            self.connection(name, login),
+            variables.secrets,
+            variables.unknown_names(),
+            variables.reads_facts,
         )
 
     def connection(self, name: str, login: Login) -> Connection:
         """Return the connection to a host, expanding no more than its ``ansible_*`` variables."""
         with _ansible_errors():
-            variables, _ = self._expansion_cache.get(name) or self._expand(name, "ansible_")
-            return _build_connection(name, variables, login)
+            variables = self._expansion_cache.get(name) or self._expand(name, "ansible_")
+            return build_connection(name, variables.values, login.user, login.become_password)
 
-    def expanded(self, name: str) -> tuple[dict[str, Any], tuple[str, ...]]:
+    def expanded(self, name: str) -> HostVariables:
         """Return a host's variables with expanded templates, and the secrets among them."""
         if name not in self._expansion_cache:
             self._expansion_cache[name] = self._expand(name)
         return self._expansion_cache[name]
 
-    def _expand(self, name: str, prefix: str = "") -> tuple[dict[str, Any], tuple[str, ...]]:
-        """Expand a host's variables that start with ``prefix``, and return them and its secrets.
-
-        The variables are the role defaults, overridden by the inventory. The secrets are also
-        hidden from the debug log. The host is added to ``_fact_readers`` if one of its templates
-        may need Ansible facts.
-        """
-        from ansible.template import Templar
-
+    def _expand(self, name: str, prefix: str = "") -> HostVariables:
         inventory_vars = self._variables.get_vars(host=self._inventory.get_host(name))
-        leaf_values = leaves(
-            [value for key, value in inventory_vars.items() if key not in _MAGIC_VARIABLES]
-        )
-        if any(isinstance(leaf, str) and _READS_FACT.search(leaf) for leaf in leaf_values):
-            self._fact_readers.add(name)
-        raw_variables = {**self._defaults, **inventory_vars}
-        templar = Templar(loader=self._loader, variables=raw_variables)
-        store = STORES.get(str(raw_variables.get(SITE_FILE)))
-        variables = {
-            key: _expand_value(templar, value, store.references if store else {})
-            for key, value in raw_variables.items()
-            if key not in _MAGIC_VARIABLES and key.startswith(prefix)
-        }
-        secret_values = (value for key, value in variables.items() if _is_secret(key))
-        secret_strings = (leaf for leaf in leaves(list(secret_values)) if isinstance(leaf, str))
-        secrets = tuple(dict.fromkeys(secret_strings))
-        debug.hide(secrets)
-        return variables, secrets
-
-
-@cache
-def _role_defaults() -> Mapping[str, Any]:
-    """Return the merged default variables of all roles in the collection."""
-    from ansible.parsing.dataloader import DataLoader
-
-    loader = DataLoader()
-    defaults: dict[str, Any] = {}
-    for file in sorted(collection_folder("roles").glob("*/defaults/main.yml")):
-        defaults |= loader.load_from_file(str(file)) or {}
-    return defaults
-
-
-def _is_secret(name: str) -> bool:
-    return name.startswith("vault_") or name in _SECRET_NAMES
-
-
-#: Placeholder for the variables that only a running playbook can expand, because they need facts or
-#: a locked vault.
-_UNKNOWN = object()
-
-
-def _expand_value(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
-    """Expand the templates in a variable's value, or return ``_UNKNOWN`` if that fails.
-
-    It fails if a template needs facts or a locked vault. Plain data, and the ``references`` to
-    values that many hosts share, are handled without Ansible's templar.
-    """
-    from ansible.errors import AnsibleError
-
-    with contextlib.suppress(_NeedsAnsibleError):
-        return _expand_without_ansible(value, references)
-    try:
-        result = templar.template(value)
-        return json.loads(json.dumps(result, default=str))
-    except (AnsibleError, TypeError, ValueError):
-        return _UNKNOWN
-
-
-class _NeedsAnsibleError(Exception):
-    """A value contains a template, an encrypted string, or a type that JSON lacks."""
-
-
-def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
-    """Return a copy of a value as plain Python data, without using Ansible's templating.
-
-    ``references`` maps the templates that stand for long values shared by many hosts to those
-    values. They are resolved here, because Ansible would copy the value for each host.
-
-    :raises _NeedsAnsibleError: only Ansible can expand the value.
-    """
-    if value is None or isinstance(value, bool):
-        return value
-    if isinstance(value, int | float):  # since 2.19, Ansible tags numbers too
-        return int(value) if isinstance(value, int) else float(value)
-    if isinstance(value, str) and value in references:
-        return references[value]
-    if isinstance(value, dict) and all(isinstance(key, str) for key in value):
-        return {
-            str.__str__(key): _expand_without_ansible(item, references)
-            for key, item in value.items()
-        }
-    if isinstance(value, list):
-        return [_expand_without_ansible(item, references) for item in value]
-    if isinstance(value, str) and "{" not in value:
-        return str.__str__(value)  # a plain str, without Ansible's tags
-    raise _NeedsAnsibleError
-
-
-def _build_connection(name: str, variables: Mapping[str, Any], login: Login) -> Connection:
-    """Build a host's Connection from its Ansible variables, overridden by ``login``.
-
-    :raises B2ctError: the connection is neither local nor ssh, or it uses an ssh password.
-    """
-    expanded = {key: value for key, value in variables.items() if value is not _UNKNOWN}
-    plugin = str(expanded.get("ansible_connection", "ssh")).rpartition(".")[2]
-    passwords = (expanded.get(f"ansible_become_{suffix}") for suffix in ("password", "pass"))
-    password = next(
-        (str(candidate) for candidate in (login.become_password, *passwords) if candidate), None
-    )
-    become = str(expanded.get("ansible_become", "true")).lower() not in {"false", "no", "0"}
-    if plugin == "local":
-        become = become and os.geteuid() != 0
-        return Connection("localhost", local=True, become=become, become_password=password)
-    if plugin not in _SSH_PLUGINS:
-        raise B2ctError(
-            f"{name}: hosts are reached over ssh, not over ansible_connection {plugin!r}"
-        )
-    if expanded.get("ansible_password") or expanded.get("ansible_ssh_pass"):
-        raise B2ctError(
-            f"{name}: hosts are reached with ssh keys, not with ansible_password",
-            "add your ssh key to site.admins, and remove the password",
-        )
-    setting = _SshSettings(expanded)
-    user = login.user or setting("remote_user")
-    key = setting("private_key_file")
-    return Connection(
-        address=str(expanded.get("ansible_host", name)),
-        user=str(user) if user else None,
-        port=int(setting("port") or 0) or None,
-        key=str(Path(key).expanduser()) if key else None,
-        options=setting.options(),
-        become=become and user != "root",
-        become_password=password,
-        other_ssh=setting("ssh_executable") != "ssh",
-    )
-
-
-class _SshSettings:
-    """The settings of Ansible's ssh connection plugin for one host."""
-
-    def __init__(self, variables: Mapping[str, Any]) -> None:
-        from ansible import constants
-        from ansible.plugins.loader import connection_loader
-
-        connection_loader.get("ssh", class_only=True)  # loads the definitions of the settings
-        self._config = constants.config
-        self._variables = variables
-
-    def __call__(self, name: str) -> Any:  # noqa: ANN401
-        """Return a setting as Ansible resolves it from variables, environment and ansible.cfg."""
-        return self._config.get_config_value(
-            name, plugin_type="connection", plugin_name="ssh", variables=self._variables
-        )
-
-    def options(self) -> tuple[str, ...]:
-        """Return the extra ssh arguments that Ansible would pass for this host."""
-        arguments = [
-            argument
-            for name in ("ssh_args", "ssh_common_args", "ssh_extra_args")
-            for argument in shlex.split(str(self(name) or ""))
-        ]
-        if not self("host_key_checking"):
-            arguments += ["-o", "StrictHostKeyChecking=no"]
-        return (*arguments, "-o", f"ConnectTimeout={int(self('timeout') or 10)}")
+        return expand_variables(self._loader, inventory_vars, prefix)
