@@ -19,6 +19,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
     find_problems,
     problem,
 )
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.b2ct_package import require_b2ct
 
 #: With more nodes, each connection is closed at once, as after a deploy wave: each takes 2 MB.
 MAX_OPEN_CONNECTIONS = 60
@@ -144,8 +145,8 @@ def _secret_problems(
         if "b2ct_site" not in variables:
             yield from _weak_password_problems(variables)
         return
-    # b2ct is importable here: the inventory plugin that names the secrets is part of it.
-    from b2ct.inventory.secrets import check_required_secret
+    require_b2ct("the check of a site's secrets")
+    from b2ct.plugin_api import check_required_secret
 
     vault = Path(str(task_vars.get("inventory_dir") or ".")) / "vault.yml"
     if vault.is_file() and not any(str(name).startswith("vault_") for name in variables):

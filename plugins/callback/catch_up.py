@@ -49,7 +49,7 @@ class CallbackModule(CallbackBase):
         This sets ``changed_when`` just before this host's worker gets the task. All hosts share the
         task object, so the previous override is undone first.
         """
-        from b2ct.deploy.catch_up import counts_as_changed
+        from b2ct.plugin_api import counts_as_changed
 
         if self._marked:
             previous_task, condition = self._marked

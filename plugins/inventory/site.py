@@ -32,7 +32,7 @@ author:
   - The b2ct maintainers
 version_added: "0.1.0"
 requirements:
-  - the Python package b2ct, in the same Python as Ansible
+  - the Python package b2ct in this collection's version, in the same Python as Ansible
 options:
   plugin:
     description: Name of this plugin, which marks the file as an inventory.
@@ -79,6 +79,7 @@ nodes:
     addresses: {service: 10.20.0.11}
 """
 
+import contextlib
 import functools
 import os
 import re
@@ -93,6 +94,7 @@ from ansible.release import __version__
 from ansible.utils.unsafe_proxy import wrap_var
 from ansible.vars.plugins import get_vars_from_inventory_sources
 from ansible_collections.b2ct.cloud.plugins.module_utils import retired
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.b2ct_package import require_b2ct
 
 try:
     from ansible.template import trust_as_template
@@ -103,20 +105,27 @@ except ImportError:  # before 2.19
         return value
 
 
-try:
-    from b2ct.errors import B2ctError, ProblemsError
-    from b2ct.image.local import local_files
-    from b2ct.inventory import Inventory, Secret, needed_secrets, protections
-    from b2ct.inventory import inventory as inventory_of
-    from b2ct.inventory.shared import SITE_FILE, STORES, Reference
-    from b2ct.load import VAULT_FILE, read_site
-    from b2ct.load.typed import refuse_newer_format
-    from b2ct.load.vault_text import FORMAT_KEY, with_quoted_secrets
-    from b2ct.model import Site
-except ImportError as error:
-    IMPORT_ERROR: ImportError | None = error
-else:
-    IMPORT_ERROR = None
+# Without b2ct, or with another version of it, ``require_b2ct`` reports the cause.
+with contextlib.suppress(ImportError):
+    from b2ct.plugin_api import (
+        FORMAT_KEY,
+        SITE_FILE,
+        STORES,
+        VAULT_FILE,
+        B2ctError,
+        Inventory,
+        ProblemsError,
+        Reference,
+        Secret,
+        Site,
+        local_files,
+        needed_secrets,
+        protections,
+        read_site,
+        refuse_newer_format,
+        with_quoted_secrets,
+    )
+    from b2ct.plugin_api import inventory as inventory_of
 
 #: Returns the variables of a group's group_vars, or of a host's host_vars.
 _Overrides = Callable[[Any], dict[str, Any]]
@@ -205,11 +214,7 @@ class InventoryModule(BaseInventoryPlugin):
 
     def _fill(self, path: str) -> None:
         """Add the site's hosts, groups, variables and secrets to Ansible's inventory."""
-        if IMPORT_ERROR is not None:
-            raise AnsibleError(
-                f"the inventory plugin {self.NAME} needs the Python package b2ct ({IMPORT_ERROR});"
-                " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
-            )
+        require_b2ct(f"the inventory plugin {self.NAME}")
         try:
             loaded = read_site(Path(path))
             site = loaded.site

@@ -57,6 +57,7 @@ from typing import Any
 
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.b2ct_package import require_b2ct
 
 
 class LookupModule(LookupBase):
@@ -64,10 +65,8 @@ class LookupModule(LookupBase):
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:  # noqa: ANN401
         """Return the shared value that the inventory stores under each name in ``terms``."""
-        from b2ct.errors import B2ctError
-        from b2ct.inventory import inventory
-        from b2ct.inventory.shared import STORES
-        from b2ct.load import load_site
+        require_b2ct("the lookup b2ct.cloud.shared")
+        from b2ct.plugin_api import STORES, B2ctError, inventory, load_site
 
         self.set_options(direct=kwargs)
         site_file = str(self.get_option("site"))

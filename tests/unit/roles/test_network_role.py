@@ -88,6 +88,10 @@ def test_host_without_site_file_gets_generated_uuid_and_defaults() -> None:
         ({"type": "bond"}, "eth0 lacks its mode"),
         ({"type": "vlan"}, "eth0 lacks its parent; eth0 lacks its vlan"),
         ({"controller": "br0"}, "br0, the controller of eth0, is not listed"),
+        (
+            {"ipv6": {"method": "auto"}, "routes": [{"to": "fd00::/8", "via": "fe80::1%eth0"}]},
+            "'fe80::1%eth0' has a zone index",
+        ),
     ],
 )
 def test_invalid_or_incomplete_interface_definition_is_refused(

@@ -49,7 +49,6 @@ ERROR_WITH_EXAMPLE = {
     "grid": "role batch",
     "jail": "package opennebula",
     "machine_secrets": "package opennebula",
-    "network": "Python package b2ct",
     "opennebula_frontend": "tls_certificates",
     "opennebula_objects": "one_auth",
     "pair_heartbeat": "fence_nodes",
@@ -107,6 +106,13 @@ def test_role_with_example_variables_reports_missing_prerequisite(
     workstation: Workstation, role: str
 ) -> None:
     assert ERROR_WITH_EXAMPLE[role] in refusal_message(workstation, role, example(role)["vars"])
+
+
+def test_network_role_compares_the_hosts_files_without_b2ct(workstation: Workstation) -> None:
+    """The role renders its files, and stops only because the example's NIC is missing."""
+    code, output = run_role(workstation, "network", example("network")["vars"])
+    assert code == 2, output
+    assert "this host has no NIC eno1" in " ".join(output.split())
 
 
 def test_squid_role_rejects_unparsable_memory_size(workstation: Workstation) -> None:
