@@ -58,8 +58,7 @@ def _netdev_lines(interface: Interface) -> list[str]:
     """Return the lines of the .netdev file of a bond, a VLAN or a bridge."""
     kind = interface.layer.value
     lines = ["[NetDev]", f"Name={interface.name}", f"Kind={kind}"]
-    if interface.layer is Layer.BOND:
-        assert interface.mode is not None
+    if interface.layer is Layer.BOND and interface.mode:
         lines += ["", "[Bond]", f"Mode={interface.mode.value}"]
         bond_options = in_order(with_defaults(interface.mode, interface.options))
         for name, value in bond_options.items():
