@@ -18,7 +18,7 @@ def own_collection_path() -> str:
     """
     from ansible import constants
 
-    search_path = mkdtemp(dir=constants.DEFAULT_LOCAL_TMP)
+    search_path: str = mkdtemp(dir=constants.DEFAULT_LOCAL_TMP)
     namespace = Path(search_path, "ansible_collections", "b2ct")
     namespace.mkdir(parents=True)
     (namespace / "cloud").symlink_to(collection_folder("plugins").parent)
