@@ -351,7 +351,7 @@ def test_unset_datastore_location_is_refused_only_if_b2ct_wrote_old_one(
     A value that the admin wrote by hand stays. A value that b2ct wrote would revert to the default,
     away from the images.
     """
-    from plugins.module_utils.oned_conf import replace_settings
+    from b2ct.shared.oned_conf import replace_settings
 
     frontend = deployed_small.node("control1")
     frontend.write("srv/stores/1/image")
