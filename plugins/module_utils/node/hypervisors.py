@@ -1,8 +1,8 @@
 """Runs commands on a hypervisor over SSH as oneadmin, for root or oneadmin on the front-end."""
 
 import os
-import subprocess
 
+from .commands import capture
 from .user_text import printable
 
 _AS_ONEADMIN = ("setpriv", "--reuid=oneadmin", "--regid=oneadmin", "--init-groups")
@@ -26,15 +26,7 @@ def run_on(host: str, command: str, stdin: str, limit_s: int = 30) -> str:
     Pass secrets in ``stdin``: the command is visible in the process list.
     """
     ssh = (*_AS_ONEADMIN, *_SSH) if os.geteuid() == 0 else _SSH
-    result = subprocess.run(
-        ["timeout", "--kill-after=5", str(limit_s), *ssh, host, command],
-        input=stdin,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
+    result = capture(["timeout", "--kill-after=5", str(limit_s), *ssh, host, command], input=stdin)
     if result.returncode:
         reason = result.stderr.strip().rpartition("\n")[2] or "no answer in time"
         raise HostError(f"{host}: {printable(reason, 300)}")

@@ -6,6 +6,7 @@ import syslog
 from typing import Dict, Set
 
 from .client import OneError
+from .commands import capture
 from .user_text import printable
 
 NodeStates = Dict[str, Set[str]]
@@ -47,14 +48,8 @@ def is_usable(state: "set[str]") -> bool:
 
 
 def _scontrol_show(*nodes: str) -> str:
-    return subprocess.run(
-        ["scontrol", "--oneliner", "show", "node", *nodes],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    ).stdout
+    argv = ["scontrol", "--oneliner", "show", "node", *nodes]
+    return capture(argv, stderr=subprocess.STDOUT).stdout
 
 
 def reason_of(node: str) -> str:

@@ -5,11 +5,11 @@ organization is not b2ct are left alone. With --check it changes nothing.
 """
 
 import json
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from ..commands import capture
 from ..user_text import printable
 
 SETTINGS = "/etc/b2ct/batch/shares.json"
@@ -18,14 +18,7 @@ ORGANIZATION = "b2ct"
 
 def run(*argv: str) -> "list[list[str]]":
     """Run a Slurm command, and return its output as rows split at ``|``; exit on failure."""
-    result = subprocess.run(
-        argv,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
+    result = capture(argv)
     if result.returncode:
         sys.exit(f"{' '.join(argv)}: {printable((result.stderr + result.stdout).strip())}")
     return [line.split("|") for line in result.stdout.splitlines()]

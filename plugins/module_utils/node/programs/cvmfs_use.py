@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
+from ..commands import capture
 from ..user_text import printable
 
 _COMMAND_TIMEOUT_S = 120
@@ -32,21 +33,18 @@ class ClientError(Exception):
 def _run(*argv: str) -> str:
     """Run a command and return its output; raise ClientError if it fails or times out."""
     try:
-        result = subprocess.run(
+        result = capture(
             argv,
             env={**os.environ, "LC_ALL": "C"},
             stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             timeout=_COMMAND_TIMEOUT_S,
-            check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ClientError(f"{argv[0]}: {error}") from None
-    output = result.stdout.decode(errors="replace")
     if result.returncode:
-        raise ClientError(" ".join(output.split())[-200:])
-    return output
+        raise ClientError(" ".join(result.stdout.split())[-200:])
+    return result.stdout
 
 
 def _repository_config(name: str) -> str:

@@ -16,6 +16,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
+from ..commands import capture
 from ..packing import script_of
 from ..user_text import printable
 from . import image_cache_hypervisor
@@ -38,14 +39,9 @@ class CacheError(Exception):
 def _run_on_host(host: str, datastores: str, **request: object) -> str:
     """Run :mod:`image_cache_hypervisor` with a request, and return its last output line."""
     request_json = json.dumps(dict(request, host=host, datastores=datastores))
-    result = subprocess.run(
+    result = capture(
         [*_SSH, *_SSH_UNATTENDED, "--", host, f"python3 -I - {shlex.quote(request_json)}"],
         input=script_of(Path(image_cache_hypervisor.__file__)),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
     )
     if result.returncode:
         raise CacheError(printable(result.stderr.strip().rpartition("\n")[2] or "no answer", 300))

@@ -13,7 +13,6 @@ import os
 import select
 import signal
 import socket
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -21,6 +20,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 from ..client import Client, OneError, RefusedError
+from ..commands import capture
 from ..ownership import Ownership, find_owned
 from ..pools import read_pool
 from ..user_text import number_of, numbers_in, printable, text_of, write_xml
@@ -294,13 +294,8 @@ def _needs_ssh_via_bridge(network: ElementTree.Element, *, always: bool) -> bool
     address = network.findtext("AR_POOL/AR/IP") or network.findtext("AR_POOL/AR/IP6")
     if not address or network.findtext("BRIDGE_TYPE") != "linux":
         return False
-    route = subprocess.run(
-        ["ip", "route", "get", address],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-        check=False,
-    )
-    return always or route.returncode != 0 or b" via " in route.stdout
+    route = capture(["ip", "route", "get", address])
+    return always or route.returncode != 0 or " via " in route.stdout
 
 
 def address_of(vm: ElementTree.Element, nic_path: str) -> str:

@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from ...commands import capture
 from ...user_text import printable
 
 CONFIG_FILE = Path(os.environ.get("B2CT_METRICS", "/etc/b2ct/metrics.json"))
@@ -23,16 +24,7 @@ def log_error(message: str) -> None:
 def run(*argv: str) -> str:
     """Run a program in the C locale and return its output; raise MetricsError on failure."""
     try:
-        result = subprocess.run(
-            argv,
-            env={**os.environ, "LC_ALL": "C"},
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            timeout=TIMEOUT_S,
-            check=False,
-            encoding="utf-8",
-            errors="replace",
-        )
+        result = capture(argv, env={**os.environ, "LC_ALL": "C"}, timeout=TIMEOUT_S)
     except (OSError, subprocess.TimeoutExpired) as error:
         raise MetricsError(f"{argv[0]}: {error}") from None
     if result.returncode:

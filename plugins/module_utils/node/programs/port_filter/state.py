@@ -12,6 +12,7 @@ from xml.etree.ElementTree import Element, tostring
 
 from ... import rounds
 from ...atomic import replace_file
+from ...commands import capture
 from ...user_text import read_unpruned, text_of
 from ...vm_ports import PORT_PREFIX, Port, ports_of
 from . import rules
@@ -35,16 +36,10 @@ class NftError(Exception):
 
 def nft(*arguments: str, commands: str = "") -> str:
     """Run nft, and return its output."""
-    result = subprocess.run(
-        ["nft", *arguments],
-        input=commands.encode(),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        check=False,
-    )
+    result = capture(["nft", *arguments], input=commands, stderr=subprocess.STDOUT)
     if result.returncode:
-        raise NftError(result.stdout.decode(errors="replace").strip())
-    return result.stdout.decode()
+        raise NftError(result.stdout.strip())
+    return result.stdout
 
 
 def taps() -> "list[str]":

@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
+from ...commands import capture
 from ...user_text import printable
 
 #: Pass this as the host name to run a command locally, without ssh.
@@ -109,15 +110,7 @@ def _argv_for_host(
 
 
 def _run(argv: "list[str]", stdin: "IO[bytes] | None" = None) -> "subprocess.CompletedProcess[str]":
-    return subprocess.run(
-        argv,
-        stdin=stdin or subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
+    return capture(argv, stdin=stdin or subprocess.DEVNULL)
 
 
 def _command_error(host: str, exit_code: int, stderr: str) -> StepError:

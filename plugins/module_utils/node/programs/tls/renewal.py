@@ -5,6 +5,7 @@ import socket
 import subprocess
 from typing import Any
 
+from ...commands import capture
 from ...deadline import start_download
 from .own import install_certificate, renewal_reason
 from .pem import TlsError, split_certificates
@@ -78,12 +79,7 @@ def reload_units(settings: "dict[str, Any]") -> "list[str]":
         status = subprocess.run(["systemctl", "--quiet", "is-active", unit], check=False)
         if status.returncode:
             continue
-        result = subprocess.run(
-            ["systemctl", "reload-or-restart", unit],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            check=False,
-        )
+        result = capture(["systemctl", "reload-or-restart", unit])
         if result.returncode:
             raise TlsError(f"{unit} did not reload; see: journalctl -u {unit}")
         reloaded.append(unit)
