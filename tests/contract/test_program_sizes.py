@@ -15,7 +15,7 @@ MAX_ARG_STRLEN = 128 * 1024
 def test_each_inline_program_fits_into_one_argument_after_quoting_for_sudo_and_ssh():
     source = "".join(file.read_text() for file in PACKAGE.glob("**/*.py"))
     named = set(re.findall(r'\b(?:script|program_command)\(\s*"(\w+)"', source))
-    programs = named & {path.stem for path in (PACKAGE / "node/programs").iterdir()}
+    programs = named & {path.stem for path in (PACKAGE / "shared/node/programs").iterdir()}
     assert {"reconcile", "volumes"} <= programs
     backend = NodeBackend(Connection("node1", become_password="secret"), None, 0)
     for program in programs:
