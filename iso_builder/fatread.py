@@ -228,10 +228,3 @@ def read_fat(image: Image, offset: int) -> FatVolume:
         free=reader.free(),
         files=reader.files,
     )
-
-
-def read_fat_file(image: Image, file: FatFile, limit: int = 16 << 20) -> bytes:
-    """Return the content of a file of at most ``limit`` bytes."""
-    if file.size > limit:
-        raise MediaError(f"{file.path} of {image.path} is larger than {limit} bytes", DAMAGED_HINT)
-    return b"".join(image.read(extent.offset, extent.size) for extent in file.extents)

@@ -18,7 +18,7 @@ from iso_builder.eltorito import (
     read_catalog,
 )
 from iso_builder.errors import MediaError
-from iso_builder.fatread import FatVolume, read_fat, read_fat_file
+from iso_builder.fatread import FatVolume, read_fat
 from iso_builder.image import SECTOR, Image
 from iso_builder.layouts import (
     ConfigFile,
@@ -197,7 +197,7 @@ def _efi_programs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[
     reports = []
     for path, fat_file in sorted(fat.files.items() if fat else ()):
         if path.casefold().endswith(".efi"):
-            program = read_program(read_fat_file(image, fat_file, _MAX_PROGRAM_BYTES))
+            program = read_program(read_file(image, fat_file, _MAX_PROGRAM_BYTES))
             reports.append(ProgramReport(path, in_fat=True, program=program))
     for path, file in sorted(volume.files.items()):
         if path.casefold().endswith(".efi"):

@@ -19,7 +19,7 @@ from iso_builder import bootconfig
 from iso_builder.bootconfig import Dialect
 from iso_builder.eltorito import BootCatalog, BootImage, Platform, read_catalog
 from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
-from iso_builder.fatread import FatVolume, read_fat, read_fat_file
+from iso_builder.fatread import FatFile, FatVolume, read_fat
 from iso_builder.image import BLOCK, Extent, Image
 from iso_builder.partitions import Gpt, Mbr, read_gpt, read_mbr
 from iso_builder.volume import DAMAGED_HINT, Volume, VolumeFile, read_volume
@@ -119,8 +119,8 @@ def encode(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def read_file(image: Image, file: VolumeFile, limit: int) -> bytes:
-    """Return the content of a file in the ISO tree; refuse one larger than ``limit`` bytes."""
+def read_file(image: Image, file: VolumeFile | FatFile, limit: int) -> bytes:
+    """Return the content of an ISO or FAT file; refuse one larger than ``limit`` bytes."""
     if file.size > limit:
         raise MediaError(f"{file.path} of {image.path} is larger than {limit} bytes", DAMAGED_HINT)
     return b"".join(image.read(extent.offset, extent.size) for extent in file.extents)
@@ -140,7 +140,7 @@ def read_configs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[C
             configs.append(ConfigFile(path, in_fat=False, dialect=dialect, text=text))
     for path, fat_file in sorted(fat.files.items() if fat else ()):
         if _is_config(path):
-            text = decode(read_fat_file(image, fat_file, _MAX_CONFIG_BYTES))
+            text = decode(read_file(image, fat_file, _MAX_CONFIG_BYTES))
             dialect = bootconfig.dialect_of(text)
             configs.append(ConfigFile(path, in_fat=True, dialect=dialect, text=text))
     return tuple(configs)

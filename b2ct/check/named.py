@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Literal
+from typing import Any, Literal
 
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
@@ -59,6 +59,11 @@ def report_missing(
         did_you_mean(name, defined_names if suggestions is None else suggestions),
         depends_on=[(section, name)],
     )
+
+
+def each_value(path: YamlPath, value: object) -> list[tuple[YamlPath, Any]]:
+    """Return a single value, or each item of a list, with its path."""
+    return with_paths(path, value) if isinstance(value, list | tuple) else [(path, value)]
 
 
 def with_paths(list_path: YamlPath, names: Iterable[str]) -> list[tuple[YamlPath, str]]:

@@ -369,12 +369,12 @@ class Lab:
 
     # --- ssh, and requests to the supervisor -------------------------------------------------
 
-    def ssh_argv(self, name: str, user: str | None = None) -> list[str]:
+    def ssh_argv(self, name: str) -> list[str]:
         """Return the ssh command for a node; a remote command may be appended."""
         guest = self.running.guest(name)
         key = str(self.folder / inventory.KEY_FILE)
         options = inventory.ssh_options(self.folder, guest)
-        return ["ssh", *options, "-i", key, "-l", user or self.running.user, name]
+        return ["ssh", *options, "-i", key, "-l", self.running.user, name]
 
     def run(
         self, name: str, command: str, *, limit_s: float = 300, stdin: str | None = None

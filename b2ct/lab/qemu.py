@@ -299,8 +299,3 @@ def _nic_options(name: str, mac: str, netdev: str) -> list[str]:
     netdev_type, _, options = netdev.partition(",")
     device = f"virtio-net-pci,id={name},netdev=net-{name},mac={mac},romfile="
     return ["-netdev", f"{netdev_type},id=net-{name},{options}", "-device", device]
-
-
-def shown(args: Sequence[str]) -> str:
-    """Return a readable command line, with one option on each line."""
-    return " ".join(f"\\\n  {arg}" if arg.startswith("-") else arg for arg in args)

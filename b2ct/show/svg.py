@@ -21,7 +21,6 @@ _LINE_HEIGHT: Final = 17
 _MONO_CHAR_WIDTH: Final = 7.3
 _BOLD_CHAR_WIDTH: Final = 8.6
 
-_INDENT: Final = "\N{NO-BREAK SPACE}" * 6
 _DOT_LEGEND: Final = (
     ("f-service", "has an address"),
     ("open", "no address: a bridge for virtual machines"),

@@ -11,7 +11,6 @@ from iso_builder.sources import Source
 
 #: The size field of a folder entry has 32 bits.
 FILE_LIMIT = (4 << 30) - 1
-_ENTRY = 32
 #: A folder may have 65,536 entries of 32 bytes.
 _MAX_FOLDER_ENTRIES = 65536
 _MAX_LISTED_PROBLEMS = 20

@@ -15,11 +15,10 @@ SOFTDOG_MODULE = "softdog"
 
 @dataclass(frozen=True)
 class Watchdog:
-    """A watchdog. ``timeout`` is in seconds; ``active`` means that a program has started it."""
+    """A watchdog. ``timeout`` is in seconds."""
 
     name: str
     identity: str
-    active: bool
     timeout: int
 
     @property
@@ -36,7 +35,6 @@ def watchdogs(folder: Path = SYSFS_WATCHDOGS) -> dict[str, Watchdog]:
         devices[device_dir.name] = Watchdog(
             device_dir.name,
             _read_attribute(device_dir / "identity") or "a watchdog without a name",
-            _read_attribute(device_dir / "state") == "active",
             int(timeout) if timeout.isdigit() else 0,
         )
     return devices

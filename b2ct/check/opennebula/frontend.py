@@ -9,6 +9,7 @@ from importlib import resources
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from b2ct.check.named import each_value
 from b2ct.check.report import Report, short_list
 from b2ct.derived.pair import front_end_pair, front_end_url
 from b2ct.documents.yaml_path import YamlPath
@@ -67,7 +68,7 @@ def check_oned_settings(report: Report) -> None:
             report.problem(path, "occurs only once in oned.conf", "write it without the list")
             continue
         seen_names = set()
-        for item_path, item in _each_value(path, value):
+        for item_path, item in each_value(path, value):
             _check_value_texts(report, item_path, item)
             if _check_value_form(report, item_path, name, kind_by_name.get(name), item):
                 _note_setting_effect(report, item_path, name, item)
@@ -75,14 +76,6 @@ def check_oned_settings(report: Report) -> None:
                 if str(item["NAME"]) in seen_names:
                     report.problem(item_path, f"{item['NAME']} is named twice", "join the two")
                 seen_names.add(str(item["NAME"]))
-
-
-def _each_value(path: YamlPath, value: object) -> Iterator[tuple[YamlPath, Any]]:
-    """Yield a single value, or each item of a list, with its path."""
-    if isinstance(value, tuple | list):
-        yield from (((*path, position), item) for position, item in enumerate(value))
-    else:
-        yield path, value
 
 
 def _check_value_texts(report: Report, path: YamlPath, value: object) -> None:
@@ -443,7 +436,7 @@ def _vectors(
     for key in attributes:
         if key.upper() != name:
             continue
-        for vector_path, vector in _each_value((*path, key), attributes[key]):
+        for vector_path, vector in each_value((*path, key), attributes[key]):
             if isinstance(vector, dict):
                 yield (
                     vector_path,

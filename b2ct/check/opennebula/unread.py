@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from b2ct.check.named import each_value
 from b2ct.check.opennebula.readers import AttributeSpec, attribute_specs, find_spec
 from b2ct.check.report import Report
 from b2ct.derived.datastores import NO_DRIVER, datastores
@@ -134,7 +135,7 @@ def _objects_to_check(
     # The NIC itself tags the packets of an SR-IOV virtual function, whatever the network's driver.
     pci_networks = set()
     for template_attributes in templates:
-        for _, device in _each_value((), template_attributes.get("PCI")):
+        for _, device in each_value((), template_attributes.get("PCI")):
             if isinstance(device, dict):
                 pci_networks.add(device.get("NETWORK"))
     for kind, section in _SECTION_BY_KIND.items():
@@ -200,7 +201,7 @@ class _AttributeChecker:
             and "*" not in specs
         ):
             self._check_not_repeated(path, value)
-        for item_path, item in _each_value(path, value):
+        for item_path, item in each_value(path, value):
             if isinstance(item, dict):
                 for key, key_value in item.items():
                     if not self._report_ineffective_key((*item_path, key), context, item):
@@ -437,13 +438,6 @@ def _describe_context(context: str) -> str:
         return f"in quota.{vector}"
     section = _SECTION_BY_KIND.get(kind, "settings")
     return f"in {vector} of {section}" if vector else f"in {section}"
-
-
-def _each_value(path: YamlPath, value: object) -> list[tuple[YamlPath, object]]:
-    """Return a single value, or each item of a list, with its path."""
-    if isinstance(value, list | tuple):
-        return [((*path, position), item) for position, item in enumerate(value)]
-    return [(path, value)]
 
 
 def _referenced_names(value: object, key: str = "") -> Iterator[str]:

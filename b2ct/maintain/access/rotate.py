@@ -63,13 +63,11 @@ def run_on_nodes(
     return {node: result.text for node, result in results.items()}
 
 
-def script_step(
-    running: RunningSite, nodes: Collection[str], title: str, script: str, stdin: str = ""
-) -> Step:
+def script_step(running: RunningSite, nodes: Collection[str], title: str, script: str) -> Step:
     """Return a plan step, named ``title``, that runs a shell script on the given nodes."""
 
     def run_script() -> None:
-        run_on_nodes(running, nodes, title[0].lower() + title[1:], script, stdin)
+        run_on_nodes(running, nodes, title[0].lower() + title[1:], script)
 
     return Step(title, run_script)
 

@@ -75,17 +75,15 @@ def folder_clearing_drivers(vm: Vm) -> "list[str]":
     return sorted(clearing)
 
 
-def disks_left_behind(vm: Vm, *, is_shared: bool = False) -> "list[str]":
+def disks_left_behind(vm: Vm) -> "list[str]":
     """Return the IDs of the disks that a VM would lack if it were relaunched on another host.
 
     Their data, or the link to it, is in a folder that only the VM's host has. The ``SHARED`` of a
     Ceph or LVM system datastore says nothing about that folder. Boot files from a datastore are
     there, too, and are listed as ``kernel`` and ``initrd``.
-
-    :param is_shared: the hosts are known to share the VM's folder.
     """
     system_tm_mad = system_driver(vm)
-    if is_shared or system_tm_mad in NEED_SHARED_FS_DRIVERS:
+    if system_tm_mad in NEED_SHARED_FS_DRIVERS:
         return []
     disks = vm.element.findall("TEMPLATE/DISK")
     disk_ids = [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system_tm_mad)]

@@ -49,11 +49,11 @@ def number_of(element: Element, path: str, default: int = -1) -> int:
     return -number if match.group(1) == "-" else number
 
 
-def amount_of(element: Element, path: str, default: float = 0.0, *, signed: bool = False) -> float:
-    """Return the finite float at ``path``, or the default; negative only if ``signed``."""
+def amount_of(element: Element, path: str, *, signed: bool = False) -> float:
+    """Return the finite float at ``path``, or 0; negative only if ``signed``."""
     match = _DECIMAL.match(text_of(element, path))
-    amount = float(match.group(1)) if match else default
-    return amount if (-_LARGEST_DECIMAL if signed else 0) <= amount <= _LARGEST_DECIMAL else default
+    amount = float(match.group(1)) if match else 0.0
+    return amount if (-_LARGEST_DECIMAL if signed else 0) <= amount <= _LARGEST_DECIMAL else 0.0
 
 
 def numbers_in(text: str) -> "list[int]":

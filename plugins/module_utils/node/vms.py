@@ -153,8 +153,6 @@ def read_vms(
     extended: bool = True,
     owner: int = ALL,
     state: int = NOT_DONE,
-    first_id: int = -1,
-    last_id: int = -1,
 ) -> "Iterator[Vm]":
     """Yield the VMs of the pool, in no particular order.
 
@@ -166,7 +164,7 @@ def read_vms(
     def query_range(low: int, high: int) -> Element:
         return oned.info(method, owner, low, high, state)
 
-    return map(Vm, read_in_ranges("machine", query_range, on_skip, first_id, last_id))
+    return map(Vm, read_in_ranges("machine", query_range, on_skip))
 
 
 def read_in_ranges(

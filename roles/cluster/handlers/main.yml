@@ -3,7 +3,6 @@
 - name: Reload Corosync's configuration
   ansible.builtin.command:
     argv: [corosync-cfgtool, -R]
-  register: __cluster_reloaded
   changed_when: true  # it runs only after a change
   run_once: true
   when: not ansible_check_mode

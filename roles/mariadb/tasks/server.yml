@@ -68,5 +68,4 @@
     mode: "0644"
     validate: "{{ __mariadb_program }} --defaults-file=%s --user=mysql --help --verbose --log-warnings=0"
   when: __mariadb_installed.stat.exists
-  register: __mariadb_configured
   notify: Restart MariaDB

@@ -11,7 +11,6 @@ __opennebula_frontend_masked: /run/b2ct-opennebula-masked
 __opennebula_frontend_unconfigured: /var/lib/b2ct/unconfigured-opennebula
 __opennebula_frontend_pending_file: /run/b2ct-restart-oned
 
-__opennebula_frontend_home: /var/lib/one
 __opennebula_frontend_folders: >-
   {{ {'/var/lib/one': 'u+rwx,go-w', '/var/lib/one/.ssh': '0700', opennebula_frontend_datastore_folder: 'u+rwx'} }}
 # oned creates this file at its first start.

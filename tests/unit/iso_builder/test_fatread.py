@@ -9,8 +9,9 @@ import pytest
 
 from iso_builder.errors import MediaError
 from iso_builder.fatedit import replace_files
-from iso_builder.fatread import read_fat, read_fat_file
+from iso_builder.fatread import read_fat
 from iso_builder.image import Image
+from iso_builder.layouts import read_file
 
 VOLUME_OFFSET = 3 * 2048
 
@@ -50,7 +51,7 @@ def test_reads_what_mtools_wrote(tmp_path, bits, size_kib):
         assert fat.label == "TESTVOL"
         assert set(fat.files) == set(files)
         for name, content in files.items():
-            assert read_fat_file(image, fat.files[name]) == content
+            assert read_file(image, fat.files[name], len(content)) == content
         assert fat.find("/efi/boot/GRUB.CFG").size == 5000
         assert fat.find("/nothing") is None
 
@@ -71,7 +72,7 @@ def test_free_space_matches_mdir_and_replaced_file_reads_back(tmp_path, bits, si
         replace_files(handle.fileno(), fat, {"/EFI/BOOT/grub.cfg": b"new\n" * 3000}, 0)
     with Image(path) as image:
         after = read_fat(image, VOLUME_OFFSET)
-        assert read_fat_file(image, after.files["/EFI/BOOT/grub.cfg"]) == b"new\n" * 3000
+        assert read_file(image, after.files["/EFI/BOOT/grub.cfg"], 1 << 20) == b"new\n" * 3000
         assert set(after.files) == set(fat.files)
     subprocess.run(
         ["fsck.vfat", "-n", _extract_volume(path)], check=True, stdout=subprocess.DEVNULL

@@ -33,13 +33,9 @@ def vm_with_disk(system: str, **disk: str) -> Vm:
     ],
 )
 def test_disk_in_a_host_local_system_datastore_is_left_behind(system_driver, disk):
-    """The VM's only disk (ID 2) is in a folder on its host, so another host would lack it.
-
-    ``is_shared`` says that the hosts are known to share that folder.
-    """
+    """The VM's only disk (ID 2) is in a folder on its host, so another host would lack it."""
     vm = vm_with_disk(system_driver, **disk)
     assert disks_left_behind(vm) == ["2"]
-    assert disks_left_behind(vm, is_shared=True) == []
 
 
 @pytest.mark.parametrize(

@@ -200,7 +200,7 @@ def test_softdog_is_used_when_there_is_no_hardware_watchdog(tmp_path: Path) -> N
     assert watchdog.watchdogs(tmp_path / "none") == {}
     assert watchdog.module_for("", {}) == "softdog"
     watchdogs = fake_watchdogs(tmp_path, ("Software Watchdog", "active"))
-    assert watchdogs["watchdog0"] == watchdog.Watchdog("watchdog0", "Software Watchdog", True, 60)
+    assert watchdogs["watchdog0"] == watchdog.Watchdog("watchdog0", "Software Watchdog", 60)
     # On the second run softdog is already loaded, and must stay configured.
     assert watchdog.module_for("", watchdogs) == "softdog"
     assert watchdog.module_for("ipmi_watchdog", watchdogs) == "ipmi_watchdog"
