@@ -5,25 +5,22 @@ from __future__ import annotations
 import difflib
 import json
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
 from b2ct.commands import _complete
+from b2ct.commands import _discover_prompts as prompts
 from b2ct.commands._options import json_option, site_argument
 from b2ct.errors import B2ctError, Note, ProblemsError
-from b2ct.inventory import needed_secrets
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
 from b2ct.new.disk import check_disk
-from b2ct.text.console import table
 
 if TYPE_CHECKING:
-    from b2ct.discover import Finding, NodePlan, ServerList, ServerRecord
-
-_SHARED_SERIAL_NOTE = "Several servers have the serial number {}: no node gets or keeps it."
+    from b2ct.discover import Finding, ServerList, ServerRecord
 
 
 def _parse_node_option(
@@ -169,7 +166,9 @@ def command(
         plan_nodes,
         shared_serials,
     )
+    from b2ct.discover.fencing import fencing_notes
     from b2ct.discover.listed import difference_notes
+    from b2ct.discover.report import Discovery, next_steps
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
     from iso_builder.atomic import write_if_unchanged
@@ -182,7 +181,7 @@ def command(
     _check_like_option(like, old_site)
     server_list, records = _read_servers(source, old_site, columns, sheet)
     interactive = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
-    is_same_node = _ask_if_same_node if interactive else lambda _record, _node: None
+    is_same_node = prompts.ask_if_same_node if interactive else lambda _record, _node: None
     comparison = compare(
         old_site,
         _override_bmc_addresses(records, bmcs),
@@ -199,60 +198,36 @@ def command(
         document.data,
         comparison,
         Options(nodes, like, disk, bmc_addresses),
-        _prompt_choice if interactive else _accept_suggestion,
+        prompts.prompt_choice if interactive else prompts.accept_suggestion,
     )
     new_text = edited_site(old_text, old_site, plan, comparison)
-    notes = [
-        note
-        for finding in findings
-        for note in difference_notes(finding, _node_name(finding, plan), old_site)
-    ] + list(bmc_address_clashes(old_site, bmc_addresses, str(file)))
+    notes: list[Note] = []
+    for finding in findings:
+        notes += difference_notes(finding, plan.node_name(finding), old_site)
+    notes += bmc_address_clashes(old_site, bmc_addresses, str(file))
+    discovery = Discovery(old_site, server_list, comparison, plan)
     if not as_json:
-        if server_list:
-            click.echo(
-                "\n".join(_describe_columns(server_list, _map_list_nics(findings, plan, old_site)))
-                + "\n"
-            )
-        header = ("no.", "server", "serial number", "NIC", "in site.yml")
-        click.echo(table(header, [_table_row(finding, plan, old_site) for finding in findings]))
-        duplicate_serials = sorted(comparison.shared & {record.serial for record in records})
-        for note in (*notes, *(_SHARED_SERIAL_NOTE.format(serial) for serial in duplicate_serials)):
-            click.echo(note)
+        click.echo("\n".join(discovery.lines(notes)))
     if dry_run and not as_json:
         old_and_new_lines = old_text.splitlines(keepends=True), new_text.splitlines(keepends=True)
-        click.echo(
-            "\n" + "".join(difflib.unified_diff(*old_and_new_lines, str(file), str(file))), nl=False
-        )
+        diff = difflib.unified_diff(*old_and_new_lines, str(file), str(file))
+        click.echo("\n" + "".join(diff), nl=False)
     new_site = _validate_edited_site(new_text, file)
-    notes += _print_fencing_notes(old_site, new_site, findings, plan, file)
+    records_by_node = {plan.node_name(finding): finding.record for finding in findings}
+    for note in fencing_notes(old_site, new_site, records_by_node, str(file)):
+        click.echo(note, err=True)  # JSON on stdout must stay valid
+        notes.append(note)
     should_write = new_text != old_text and not dry_run
     if should_write:
-        _confirm_write(file, interactive=interactive, yes=yes)
+        prompts.confirm_write(file, interactive=interactive, yes=yes)
         bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
         write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:
-        rows = [_finding_as_json(finding, plan) for finding in findings]
-        report: dict[str, Any] = {"written": should_write, "servers": rows}
-        if server_list:
-            report["list"] = _list_as_json(
-                server_list, _map_list_nics(findings, plan, old_site), notes
-            )
-        click.echo(json.dumps(report, indent=2))
+        click.echo(json.dumps(discovery.as_json(notes, written=should_write), indent=2))
     elif should_write:
-        click.echo("\n".join(_next_steps(file, old_site, new_site)))
+        click.echo("\n".join(next_steps(file, old_site, new_site)))
     elif not dry_run:
         click.echo(f"\n{file} stays as it is.")
-
-
-def _confirm_write(file: Path, *, interactive: bool, yes: bool) -> None:
-    """Ask before writing site.yml; if the run is not interactive, require ``--yes``."""
-    if interactive:
-        click.confirm(f"\nWrite this to {file}?", default=True, abort=True)
-    elif not yes:
-        raise B2ctError(
-            "the change must be confirmed, but b2ct does not run in a terminal",
-            "add --yes to write it, or --dry-run",
-        )
 
 
 def _read_servers(
@@ -287,102 +262,6 @@ def _override_bmc_addresses(
     ]
 
 
-def _print_fencing_notes(
-    old_site: Site, new_site: Site, findings: Sequence[Finding], plan: NodePlan, file: Path
-) -> list[Note]:
-    """Print the fencing notes to stderr, so that JSON output stays valid, and return them."""
-    from b2ct.discover.fencing import fencing_notes
-
-    records_by_node = {_node_name(finding, plan): finding.record for finding in findings}
-    notes = list(fencing_notes(old_site, new_site, records_by_node, str(file)))
-    for note in notes:
-        click.echo(note, err=True)
-    return notes
-
-
-def _map_list_nics(
-    findings: Sequence[Finding], plan: NodePlan, site: Site
-) -> Mapping[str, Sequence[str]]:
-    """Map each NIC name in the server list to the site.yml NICs with the same MAC addresses.
-
-    This covers the addresses that site.yml already has, and those that it is about to get for new
-    servers (``plan.placements``) and replaced NICs (``finding.changed``).
-    """
-    mac_tables = [node.macs for node in site.nodes.values()]
-    mac_tables += [placement.entries["macs"] for placement in plan.placements]
-    for finding in findings:
-        mac_tables.append({name: mac for name, (_, mac) in finding.changed.items() if mac})
-    site_nic_by_mac = {mac: name for macs in mac_tables for name, mac in macs.items()}
-    site_nics: dict[str, set[str]] = {}
-    for finding in findings:
-        for nic in finding.record.cards:
-            if nic.mac in site_nic_by_mac:
-                site_nics.setdefault(nic.name, set()).add(site_nic_by_mac[nic.mac])
-    return {list_nic: sorted(names) for list_nic, names in site_nics.items()}
-
-
-def _describe_columns(
-    server_list: ServerList, site_nics: Mapping[str, Sequence[str]]
-) -> Iterator[str]:
-    """Yield lines that show how each column was interpreted, and what was ignored.
-
-    ``site_nics`` maps each NIC name in the server list to its names in site.yml. A column with
-    ``nic`` set holds that NIC's MAC addresses. A list with one row per NIC instead has a column of
-    NIC names.
-    """
-    used_columns = []
-    ignored_columns = []
-    for column in server_list.columns:
-        if column.use == "ignore":
-            ignored_columns.append(column.label + (f" ({column.why})" if column.why else ""))
-        elif column.nic and column.nic not in site_nics:
-            ignored_columns.append(f"{column.label} (not used by site.yml)")
-        elif column.nic:
-            used_columns.append(
-                (column.label, f"MAC address of {', '.join(site_nics[column.nic])}")
-            )
-        elif column.use == "card":
-            nic_mappings = (
-                name if [name] == site_names else f"{name} as {', '.join(site_names)}"
-                for name, site_names in site_nics.items()
-            )
-            used_columns.append((column.label, f"card: {', '.join(nic_mappings)}"))
-        else:
-            used_columns.append((column.label, column.use.value))
-    yield f"{server_list.name}:"
-    yield table(("column", "taken for"), used_columns)
-    if ignored_columns:
-        yield f"  columns left out: {', '.join(ignored_columns)}"
-    for skip_reason in dict.fromkeys(server_list.left_out.values()):
-        line_numbers = [
-            str(line) for line, reason in server_list.left_out.items() if reason == skip_reason
-        ]
-        yield f"  lines left out: {', '.join(line_numbers)} ({skip_reason})"
-
-
-def _list_as_json(
-    server_list: ServerList, site_nics: Mapping[str, Sequence[str]], notes: Sequence[Note]
-) -> Mapping[str, Any]:
-    """Return how the server list was interpreted: its columns, skipped lines and notes."""
-    columns = [
-        {
-            "number": column.index + 1,
-            "header": column.header,
-            "taken_for": column.use.value,
-            "cards": site_nics.get(column.nic, []),
-            "reason": column.why,
-        }
-        for column in server_list.columns
-    ]
-    return {
-        "columns": columns,
-        "lines_left_out": [
-            {"line": line, "reason": reason} for line, reason in server_list.left_out.items()
-        ],
-        "notes": [{"line": note.line, "message": note.message} for note in notes],
-    }
-
-
 def _check_like_option(like: str | None, site: Site) -> None:
     if like is not None and like not in site.nodes:
         raise B2ctError(f"--like: site.yml has no node {like}", f"it has: {', '.join(site.nodes)}")
@@ -404,32 +283,6 @@ def _check_node_option(assignments: Mapping[int, str], findings: Sequence[Findin
         )
 
 
-def _prompt_choice(question: str, options: Sequence[str], default_index: int) -> int:
-    """Print a numbered menu, and return the zero-based index of the option chosen."""
-    click.echo(question)
-    for position, option in enumerate(options, 1):
-        click.echo(f"  {position}) {option}")
-    answer: int = click.prompt(
-        "Number", default=default_index + 1, type=click.IntRange(1, len(options))
-    )
-    return answer - 1
-
-
-def _ask_if_same_node(record: ServerRecord, node: str) -> bool:
-    """Ask whether a server with a node's serial number, but other NICs, is that node."""
-    question = f"Server {record.number} has the serial number of {node}, but none of its NICs."
-    options = (
-        "it is a further server with the same number, as in a chassis with several",
-        f"it is {node}, with new NICs",
-    )
-    return _prompt_choice(question, options, 0) == 1
-
-
-def _accept_suggestion(_question: str, _options: Sequence[str], suggested: int) -> int:
-    """Return the suggested option without prompting, for runs that are not interactive."""
-    return suggested
-
-
 def _validate_edited_site(text: str, file: Path) -> Site:
     """Return the site that the edited site.yml describes; fail if ``b2ct check`` would."""
     try:
@@ -439,95 +292,3 @@ def _validate_edited_site(text: str, file: Path) -> Site:
             f" in what {file.name} would be, so it stays as it is; --dry-run shows these lines"
         )
         raise
-
-
-def _table_row(finding: Finding, plan: NodePlan, old_site: Site) -> tuple[str, ...]:
-    """Return a server's table row: number, model, serial, one NIC, and state in site.yml."""
-    record = finding.record
-    nic = next((nic for nic in record.cards if nic.link), record.cards[0])
-    port = f" at {nic.switch} {nic.port}".rstrip() if nic.switch else ""
-    return (
-        str(record.number),
-        record.model or "-",
-        record.serial or "-",
-        f"{nic.name} {nic.mac}{port}",
-        "; ".join(_describe_known_node(finding))
-        if finding.node
-        else _describe_placement(record, plan, old_site),
-    )
-
-
-def _describe_known_node(finding: Finding) -> Iterator[str]:
-    """Yield the node name of a known server, then a phrase for each changed MAC address."""
-    yield f"known: {finding.node}"
-    for nic, (old_mac, new_mac) in finding.changed.items():
-        yield (
-            f"{nic} was {old_mac}, is {new_mac}"
-            if new_mac
-            else f"{nic} {old_mac} is gone: correct site.yml"
-        )
-
-
-def _describe_placement(record: ServerRecord, plan: NodePlan, old_site: Site) -> str:
-    """Return the table cell that says which node a newly discovered server will become.
-
-    That is a new node, shown with its addresses, or a node in site.yml whose server is replaced or
-    was not yet identified. ``placement.entries`` are the settings to write to site.yml.
-    """
-    placement = next(candidate for candidate in plan.placements if candidate.record is record)
-    disk = placement.entries.get("disk", {})
-    serials = [drive["serial"] for drive in disk.get("members", [disk]) if "serial" in drive]
-    disk_details = f"; disk with serial: {', '.join(serials)}" if serials else ""
-    disk_details += f"; erase: {placement.erase}" if placement.erase else ""
-    if not placement.is_new:
-        old_node = old_site.nodes[placement.node]
-        history = "replaced" if old_node.macs or old_node.serial else "which had no MAC address"
-        return f"{placement.node}, {history}{disk_details}"
-    addresses: list[str] = []
-    for value in placement.entries["addresses"].values():
-        if isinstance(value, dict):
-            addresses += value.values()
-        else:
-            addresses.append(value)
-    roles = f" ({', '.join(placement.entries['roles'])})" if getattr(record, "roles", ()) else ""
-    return f"new: {', '.join([placement.node, *addresses])}{roles}{disk_details}"
-
-
-def _node_name(finding: Finding, plan: NodePlan) -> str:
-    """Return the name of the node that a server already is, or that the plan assigns to it."""
-    return finding.node or next(
-        placement.node for placement in plan.placements if placement.record is finding.record
-    )
-
-
-def _finding_as_json(finding: Finding, plan: NodePlan) -> Mapping[str, Any]:
-    """Return a server's record as JSON data, with its node and its state in site.yml.
-
-    The state "changed" means a known node whose MAC addresses differ from those in site.yml.
-    """
-    record = finding.record
-    if finding.changed:
-        state = "changed"
-    elif finding.node:
-        state = "known"
-    else:
-        state = "new"
-    return {
-        **record.model_dump(mode="json", exclude={"node"}),
-        "node": _node_name(finding, plan),
-        "state": state,
-        "changed": {nic: {"old": old, "new": new} for nic, (old, new) in finding.changed.items()},
-    }
-
-
-def _next_steps(file: Path, old_site: Site, new_site: Site) -> Iterator[str]:
-    """Yield the closing lines: the secrets to add to vault.yml, and the next command."""
-    yield f"\nwrote {file}"
-    old_secrets = {(secret.name, key) for secret in needed_secrets(old_site) for key in secret.keys}
-    for secret in needed_secrets(new_site):
-        if new_keys := [key for key in secret.keys if (secret.name, key) not in old_secrets]:
-            yield (
-                f"  add to vault.yml: {secret.name}:"
-                f" {{{', '.join(f'{key}: …' for key in new_keys)}}}"
-            )
-    yield f"  next: b2ct usb image {file.parent} --all -o {file.absolute().parent.name}.img"

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from typing import Any
 
 from b2ct.check.networks.leases import held_addresses
 from b2ct.check.networks.networks import Address, IpConfig, ip_configs_of
+from b2ct.discover.bmc import addresses_in
+from b2ct.discover.names import name_prefix
 from b2ct.errors import B2ctError
 from b2ct.model import Site, as_addresses
 
@@ -15,9 +18,38 @@ class FreeAddresses:
 
     def __init__(self, site: Site, reserved: Iterable[Address] = ()) -> None:
         self._site = site
-        self._taken: set[Address] = held_addresses(site) | set(reserved)
+        self._taken: set[Address] = held_addresses(site).union(reserved, _device_addresses(site))
 
-    def allocate_after(self, nodes: Iterable[str], network: str, version: int) -> Address:
+    def for_copy_of(
+        self, copied_name: str, from_list: Mapping[str, Mapping[int, str]]
+    ) -> dict[str, Any]:
+        """Return a new node's addresses by network, in the syntax of site.yml.
+
+        An address from the server list wins. Otherwise the copied node's "dhcp" or "auto" is kept,
+        and its static address is replaced by the next free one after those of the same name series.
+        """
+        nodes = self._site.nodes
+        series = [name for name in nodes if name_prefix(name) == name_prefix(copied_name)]
+        addresses: dict[str, Any] = {}
+        copied_addresses = nodes[copied_name].addresses
+        for network in dict.fromkeys([*copied_addresses, *from_list]):
+            ipv4 = ipv6 = None
+            if network in copied_addresses:
+                setting = as_addresses(copied_addresses[network])
+                ipv4, ipv6 = setting.ipv4, setting.ipv6
+            by_family: dict[str, str] = {}
+            for version, address in ((4, ipv4), (6, ipv6)):
+                if version in from_list.get(network, ()):
+                    by_family[f"ipv{version}"] = from_list[network][version]
+                elif isinstance(address, str):
+                    by_family[f"ipv{version}"] = address
+                elif address is not None:
+                    by_family[f"ipv{version}"] = str(self._allocate_after(series, network, version))
+            is_single_value = len(by_family) == 1 and by_family.get("ipv6") != "auto"
+            addresses[network] = next(iter(by_family.values())) if is_single_value else by_family
+        return addresses
+
+    def _allocate_after(self, nodes: Iterable[str], network: str, version: int) -> Address:
         """Allocate the next free address after the highest one of ``nodes`` on a network.
 
         :raises B2ctError: the subnet is full.
@@ -62,3 +94,11 @@ class FreeAddresses:
             else:
                 return address
         return None
+
+
+def _device_addresses(site: Site) -> list[Address]:
+    """Return the addresses of the iSCSI portals and the fence devices."""
+    hosts = list(site.san.iscsi.portals if site.san and site.san.iscsi else ())
+    for node in site.resolved.values():
+        hosts += [device.options.get("ip", "") for device in node.fence]
+    return list(addresses_in(" ".join(hosts)))

@@ -27,6 +27,11 @@ def matches_drive(recorded: RecordedDisk, drive: Drive) -> bool:
     )
 
 
+def matches_any(recorded: RecordedDisk, drives: Iterable[Drive]) -> bool:
+    """Return whether one of the drive selectors matches a disk."""
+    return any(matches_drive(recorded, drive) for drive in drives)
+
+
 def is_generic_selector(disk: Disk | None) -> bool:
     """Return whether a selector suits several servers: it uses only rules or ``by_path``."""
     return disk is not None and all(drive.rule or drive.by_path for drive in disk.drives)
@@ -45,12 +50,7 @@ def installer_finds(
     if not record.disks:
         return True
     named_drives = [drive for drive in drives if not drive.rule]
-    named_disks = [
-        recorded
-        for recorded in record.disks
-        if any(matches_drive(recorded, drive) for drive in named_drives)
-    ]
-    unnamed_disks = [recorded for recorded in record.own_disks if recorded not in named_disks]
+    unnamed_disks = [own for own in record.own_disks if not matches_any(own, named_drives)]
     # These drives cannot be matched: a record has no /dev/disk/by-id names, and kernel names
     # change.
     unmatchable_count = sum(1 for drive in drives if drive.by_id or drive.device)

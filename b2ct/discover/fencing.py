@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 from b2ct.check.nodes.fencing import normalize_address
 from b2ct.discover.bmc import addresses_in
+from b2ct.discover.listed import MismatchError
 from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
 from b2ct.model import BMC_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
@@ -58,7 +59,65 @@ def _fence_bmc_ips(node: ResolvedNode) -> list[str]:
     return [str(address) for host in fence_bmc_hosts(node) for address in addresses_in(host)]
 
 
-def must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
+def vacant_by_bmc(
+    site: Site, servers: Sequence[ServerRecord], assigned_names: Mapping[int, str]
+) -> dict[int, str]:
+    """Match unnamed servers with the nodes in site.yml whose fence device is their BMC.
+
+    Return the node names by server number. Only vacant nodes count: those without MAC addresses or
+    a serial number, and not yet claimed by ``--node`` or the server list.
+    """
+    claimed_names = {*assigned_names.values(), *(server.node for server in servers)}
+    node_by_bmc: dict[str, str] = {}
+    for name, node in site.resolved.items():
+        if not node.macs and not node.serial and name not in claimed_names:
+            node_by_bmc |= dict.fromkeys(fence_bmc_hosts(node), name)
+    matches = {}
+    for server in servers:
+        bmc = bmc_host(server.board)
+        if not server.node and server.number not in assigned_names and bmc in node_by_bmc:
+            matches[server.number] = node_by_bmc[bmc]
+    return matches
+
+
+def fencing_entries(
+    site: Site, record: ServerRecord, copied_name: str, name: str, roles: tuple[Role, ...]
+) -> dict[str, Any]:
+    """Return a new node's ``fence`` and BMC (``board``) entries, adapted from the copied node.
+
+    ``fence`` is omitted if the node inherits the same devices from its ``hardware`` entry. A
+    cluster member that would have no fence device is an error.
+    """
+    bmc = bmc_host(record.board)
+    copied_node = site.nodes[copied_name]
+    devices = _fence_devices(site, copied_name, name, bmc)
+    inherited = site.hardware[copied_node.hardware].fence if copied_node.hardware else ()
+    if not devices and not inherited and _must_be_fenced(site, roles):
+        raise _no_fencing_error(site, record, copied_name, name)
+    entries: dict[str, Any] = {}
+    if devices and devices != inherited:
+        entries["fence"] = [device.model_dump(exclude_defaults=True) for device in devices]
+    if bmc_entry := _bmc_settings(copied_node, bmc):
+        entries["board"] = bmc_entry
+    return entries
+
+
+def _no_fencing_error(
+    site: Site, record: ServerRecord, copied_name: str, name: str
+) -> MismatchError:
+    """Return the error for a new cluster member that would have no fence device."""
+    if fence_bmc_hosts(site.resolved[copied_name]) and not bmc_host(record.board):
+        return MismatchError(
+            f"{name} needs fencing for the SAN, but the address of its BMC is not known",
+            f"add --board {record.number}=ADDRESS, or a list with a column BMC",
+        )
+    return MismatchError(
+        f"{name} needs fencing for the SAN, but {copied_name} has none that fits another server",
+        f"copy another node with --like, or add {name} to site.yml with fence:, without macs:",
+    )
+
+
+def _must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
     """Return whether a new node with these roles joins the cluster, and so needs fencing.
 
     A new hypervisor joins automatically, unless ``cluster.nodes`` lists the members.
@@ -67,7 +126,7 @@ def must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
     return Role.HYPERVISOR in roles and bool(site.cluster_nodes) and not has_named_members
 
 
-def fence_devices(
+def _fence_devices(
     site: Site, copied_node: str, node_name: str, bmc: str
 ) -> tuple[FenceDevice, ...]:
     """Return the copied node's fence devices, adapted for the new node ``node_name``.
@@ -132,7 +191,7 @@ def _replace_node_name(value: Any, copied_node: str, node_name: str) -> Any:  # 
     return re.sub(rf"(?<![A-Za-z0-9]){re.escape(copied_node)}(?![A-Za-z0-9])", node_name, value)
 
 
-def bmc_settings(copied_node: Node, bmc: str) -> dict[str, Any]:
+def _bmc_settings(copied_node: Node, bmc: str) -> dict[str, Any]:
     """Return the copied node's BMC settings (``board``), adapted to a server's BMC ``bmc``.
 
     The certificate fingerprint is dropped, because it belongs to the other BMC. The result is empty

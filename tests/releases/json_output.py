@@ -27,10 +27,11 @@ from b2ct.clusters.fencing import FenceReport, FenceStatus
 from b2ct.clusters.pair import PairStatus
 from b2ct.clusters.san import SanStatus
 from b2ct.clusters.switch import SwitchReport
-from b2ct.commands import _image, base, discover, prune, usb
+from b2ct.commands import _image, base, prune, usb
 from b2ct.deploy import events, plan_text, view
 from b2ct.deploy.plan import Plan, Risk, Unknown
 from b2ct.deploy.results import Failure, StageEnd
+from b2ct.discover import report as discover_report
 from b2ct.discover.record import ListedServer
 from b2ct.downloads.manage import ListRow
 from b2ct.downloads.store import Record
@@ -178,9 +179,9 @@ def deployment_commands() -> dict[str, list[Any]]:
             {"step": literal_keys(install_report.ProgressView.__call__)},
         ],
         "discover": [
-            literal_keys(callback("discover")),
-            {"servers": [server, literal_keys(discover._finding_as_json)]},
-            {"list": literal_keys(discover._list_as_json)},
+            literal_keys(discover_report.Discovery.as_json),
+            {"servers": [server, literal_keys(discover_report._finding_as_json)]},
+            {"list": literal_keys(discover_report._list_as_json)},
         ],
         "plan": [json.loads(plan_text.json_text(plan))],
         # These values are made from the names of an enum's members.

@@ -11,8 +11,8 @@ import sys
 from typing import Any
 
 from .accounts import former_accounts
+from .former_services import former_services
 from .node import Item, RefusedError
-from .services import former_services
 from .storage import former_storage
 
 

@@ -1,0 +1,51 @@
+"""The questions that `b2ct discover` asks in a terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.errors import B2ctError
+
+if TYPE_CHECKING:
+    from b2ct.discover import ServerRecord
+
+
+def confirm_write(file: Path, *, interactive: bool, yes: bool) -> None:
+    """Ask before writing site.yml; if the run is not interactive, require ``--yes``."""
+    if interactive:
+        click.confirm(f"\nWrite this to {file}?", default=True, abort=True)
+    elif not yes:
+        raise B2ctError(
+            "the change must be confirmed, but b2ct does not run in a terminal",
+            "add --yes to write it, or --dry-run",
+        )
+
+
+def prompt_choice(question: str, options: Sequence[str], default_index: int) -> int:
+    """Print a numbered menu, and return the zero-based index of the option chosen."""
+    click.echo(question)
+    for position, option in enumerate(options, 1):
+        click.echo(f"  {position}) {option}")
+    answer: int = click.prompt(
+        "Number", default=default_index + 1, type=click.IntRange(1, len(options))
+    )
+    return answer - 1
+
+
+def ask_if_same_node(record: ServerRecord, node: str) -> bool:
+    """Ask whether a server with a node's serial number, but other NICs, is that node."""
+    question = f"Server {record.number} has the serial number of {node}, but none of its NICs."
+    options = (
+        "it is a further server with the same number, as in a chassis with several",
+        f"it is {node}, with new NICs",
+    )
+    return prompt_choice(question, options, 0) == 1
+
+
+def accept_suggestion(_question: str, _options: Sequence[str], suggested: int) -> int:
+    """Return the suggested option without prompting, for runs that are not interactive."""
+    return suggested
