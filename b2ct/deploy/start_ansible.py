@@ -19,8 +19,6 @@ _PRELOADED_MODULES = (
     "ansible.plugins.action.copy",
     "ansible.plugins.action.normal",
     "b2ct.inventory",
-    "b2ct.render.debian.network",
-    "b2ct.render.el.network_files",
 )
 #: With at least this many CPUs, Mitogen's CPU pinning leaves enough of them for tasks.
 _MIN_CPUS_FOR_PINNING = 4
