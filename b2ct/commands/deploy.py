@@ -154,8 +154,7 @@ def deploy(
                 }
                 click.echo(json.dumps(event, ensure_ascii=False))
     hosts = session.selected.hosts
-    unfinished_names = {failure.host for failure in outcome.unfinished}
-    unfinished_hosts = [name for name in hosts if name in unfinished_names]
+    unfinished_hosts = [name for name in hosts if name in outcome.unfinished_hosts]
     host_count = human_count(len(hosts) - len(unfinished_hosts), "host")
     stages_run = dict.fromkeys(
         stage_end.stage for stage_end in outcome.ends if not stage_end.skipped

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -46,6 +46,21 @@ class Reason:
 
 #: For each role, the hosts on which it must run, each with the reason.
 DueRoles = Mapping[StageRole, Mapping[str, Reason]]
+
+
+def busy_hosts(due: DueRoles) -> set[str]:
+    """Return the hosts on which any role is due."""
+    return set[str]().union(*due.values())
+
+
+def select(
+    due: DueRoles, keep: Callable[[str, Reason], bool]
+) -> dict[StageRole, dict[str, Reason]]:
+    """Return every role, with only those of its hosts and reasons that ``keep`` accepts."""
+    selected = {}
+    for role, reasons in due.items():
+        selected[role] = {host: reason for host, reason in reasons.items() if keep(host, reason)}
+    return selected
 
 
 def is_fully_due(reasons: Mapping[str, Reason], hosts: Collection[str]) -> bool:

@@ -63,6 +63,11 @@ class Outcome:
         return [*(failure for end in self.ends for failure in end.unfinished), *self.checks]
 
     @property
+    def unfinished_hosts(self) -> set[str]:
+        """The hosts with anything unfinished."""
+        return {failure.host for failure in self.unfinished}
+
+    @property
     def unreachable_hosts(self) -> set[str]:
         """The hosts that were excluded from the run because they were unreachable."""
         return {failure.host for failure in self.unfinished if failure.unreachable}

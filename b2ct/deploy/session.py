@@ -7,25 +7,27 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from typing import IO
 
 from b2ct.changes.compare import find_unsafe_changes
 from b2ct.changes.report import ChangedSetting, refuse_unsafe_changes, setting_location
-from b2ct.declarations.stages import PRECHECK, STAGES, select_stages
+from b2ct.declarations.stages import PRECHECK, select_stages
 from b2ct.deploy import installed, playbook, state, unfinished
 from b2ct.deploy.checks import DeployChecks
+from b2ct.deploy.controller import AnsibleController
+from b2ct.deploy.deployment import Deployment
+from b2ct.deploy.due import Decision
+from b2ct.deploy.hashes import InputHashes, derive_hash_key
 from b2ct.deploy.images import fetch_images
 from b2ct.deploy.locking import locked
 from b2ct.deploy.own_playbooks import folder_digest
-from b2ct.deploy.reasons import Cause, Reason
-from b2ct.deploy.receipts import Receipts, derive_hash_key
+from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.results import Outcome, StageEnd
 from b2ct.deploy.run import StageRunner
-from b2ct.deploy.view import View, explain_due_roles
+from b2ct.deploy.view import View
 from b2ct.deploy.view import view as view_for
 from b2ct.deploy.waves import Waves
 from b2ct.errors import B2ctError, Interrupted
@@ -94,7 +96,9 @@ class Session:
         options = replace(self.call, extra=extra_args, limit=",".join(hosts) or self.call.limit)
         progress_view = view_for(sys.stdout, (playbook_name,), as_json=as_json)
         with self._runner(options, progress_view, interrupt_message) as runner:
-            return runner.stage(playbook_name)
+            stage_end = runner.stage(playbook_name, Decision()).end()
+            progress_view.ended(stage_end)
+            return stage_end
 
     def stages(
         self,
@@ -113,42 +117,29 @@ class Session:
 
         :raises ProblemsError: a changed setting is refused; no node was changed.
         """
-        with socket_folder() as sockets, self._runner(self.call, view, interrupt_message) as runner:
-            runner.hosts = self.selected.hosts
-            runner.custom_playbooks = self.loaded.site.site.playbooks.stages
-            runner.optional = frozenset(runner.hosts) - {*self.loaded.site.with_role(Role.CONTROL)}
-            checks = None
-            if set(stage_names) != {PRECHECK} and not (full and self.call.check):
-                checks = self._read_receipts(runner, stage_names, sockets, full=full)
-            has_work = not runner.receipts or any(runner.due.values())
-            settings = self.compare_settings(sockets, consent=consent) if has_work else ()
+        site = self.loaded.site
+        with (
+            socket_folder() as sockets,
+            self._runner(self.call, view, interrupt_message, self.selected.hosts) as runner,
+        ):
+            deployment = self._read_nodes(runner, stage_names, sockets, full=full)
+            decision = deployment.decide(stage_names)
+            settings = self.compare_settings(sockets, consent=consent) if decision.has_work else ()
             if any(setting.is_fixed for setting in settings):
                 return Outcome((), PRECHECK, settings=settings)
-            outcome = replace(runner.run(stage_names), settings=settings)
-            if outcome.stopped:
-                return outcome
-            if checks and runner.receipts and not self.call.check:
-                outcome = _repair_after_steps(runner, runner.receipts, checks, outcome, sockets)
-            # A larger operation has steps left after its deployment, and runs its own checks at its
-            # end.
-            if checks and not (outcome.stopped or self.call.check or self.held):
-                unfinished_hosts = {failure.host for failure in outcome.unfinished}
-                runs_all_stages = {*stage_names} >= {*STAGES}
-                failed, deferred = checks.recheck(
-                    runner.due, unfinished_hosts, all_stages=runs_all_stages
-                )
-                for failure in deferred:
-                    runner.note(failure.host, failure.message)
-                if failed:
-                    view.checked(failed)
-                outcome = replace(outcome, checks=tuple(failed))
+            decision, outcome = deployment.run(decision, stage_names)
+            if not outcome.stopped:
+                decision, outcome = deployment.repair(decision, outcome)
+            # A larger operation has more steps to come, and runs its own checks at its end.
+            if not (outcome.stopped or self.held):
+                outcome = deployment.recheck(decision, outcome, stage_names)
             if leftovers and not outcome.stopped:
                 open_sockets = runner.reusable_sockets(sockets)
-                search_result = search_selected(
-                    self.loaded.site, self.selected, outcome.unreachable_hosts, open_sockets
+                found = search_selected(
+                    site, self.selected, outcome.unreachable_hosts, open_sockets
                 )
-                outcome = replace(outcome, leftovers=search_result)
-            return outcome
+                outcome = replace(outcome, leftovers=found)
+            return replace(outcome, settings=settings)
 
     def compare_settings(
         self, sockets: Path | None = None, *, consent: bool = False
@@ -175,60 +166,46 @@ class Session:
             refuse_unsafe_changes(settings, consent=consent)
         return settings
 
-    def _read_receipts(
+    def _read_nodes(
         self, runner: StageRunner, stage_names: Sequence[str], sockets: Path, *, full: bool
-    ) -> DeployChecks | None:
-        """Read the hosts' records of earlier runs (receipts), and tell the runner which roles run.
-
-        This also starts Ansible, and refuses the run if an unfinished operation blocks it. Return
-        the checks that helped to select the roles. The result is None if every role runs: with
-        ``full``, or if b2ct cannot connect to the hosts by itself.
-        """
+    ) -> Deployment:
+        """Read the hosts' receipts, and refuse the run if an unfinished operation blocks it."""
+        if set(stage_names) == {PRECHECK} or (full and self.call.check):
+            return Deployment(runner, sockets)
         try:
             fleet = self.selected.fleet()
         except B2ctError as error:
             # Not an error: Ansible may be able to reach hosts that b2ct itself cannot.
             say(f"note: every role runs: {error.message}")
-            return None
-        if not full:
-            say("Looking for what has changed since the last run.")
-        runner.call = replace(
-            runner.call,
-            extra=(*runner.call.extra, *installed.SKIP_LINE_CHECK_ARGS),
+            return Deployment(runner, sockets)
+        ansible = runner.ansible
+        ansible.waves = Waves(fleet)
+        ansible.options = replace(
+            self.call,
+            extra=(*self.call.extra, *installed.SKIP_LINE_CHECK_ARGS),
             inject_facts=any(target.reads_facts for target in fleet.targets),
         )
         if full:
-            runner.start()
+            ansible.start()
+        else:
+            say("Looking for what has changed since the last run.")
         site = self.loaded.site
-        runner.waves = Waves(fleet)
-        remote = RemoteHosts(
-            site, {target.name: target.connection for target in fleet.targets}, sockets
-        )
-        hash_key = derive_hash_key(
-            (password for _, password in self.selected.vault), site.site.name
-        )
-        site_digest = (
-            folder_digest(self.loaded.path.parent)
-            if runner.custom_playbooks.keys() & set(stage_names)
-            else ""
-        )
-        runner.receipts = Receipts(remote, fleet, hash_key, site_digest)
-        self._refuse_unfinished(remote, runner.receipts.answering)
-        runner.due = all_roles = runner.receipts.all_roles(stage_names)
+        connections = {target.name: target.connection for target in fleet.targets}
+        remote = RemoteHosts(site, connections, sockets)
+        key = derive_hash_key((password for _, password in self.selected.vault), site.site.name)
+        has_custom_stage = runner.custom_playbooks.keys() & set(stage_names)
+        site_digest = folder_digest(self.loaded.path.parent) if has_custom_stage else ""
+        receipts = Receipts(remote, fleet)
+        self._refuse_unfinished(remote, receipts.replies.keys())
+        hashes = InputHashes(receipts, key, site_digest)
         if full:
-            busy_hosts = {name for hosts in all_roles.values() for name in hosts}
-            runner.prepare(busy_hosts.intersection(runner.receipts.answering))
-            return None
-        if runner.receipts.answering:
-            runner.call = replace(runner.call, extra=(*runner.call.extra, *_OTHERS_REACHABLE_ARGS))
-        unreachable = runner.receipts.unreachable_hypervisors
+            return Deployment(runner, sockets, hashes)
+        if receipts.replies:
+            extra_args = (*ansible.options.extra, *_OTHERS_REACHABLE_ARGS)
+            ansible.options = replace(ansible.options, extra=extra_args)
+        unreachable = receipts.unreachable_hypervisors
         checks = DeployChecks(self.loaded, fleet, unreachable, runner.note, self.ignored)
-        runner.due = runner.receipts.due(
-            stage_names, partial(checks.failed, sockets), runner.prepare
-        )
-        for line in explain_due_roles(runner.due, all_roles):
-            say(line)
-        return checks
+        return Deployment(runner, sockets, hashes, checks)
 
     def _refuse_unfinished(self, remote: RemoteHosts, answering: Collection[str]) -> None:
         """Refuse to deploy during an unfinished operation, or to another release line.
@@ -269,12 +246,19 @@ class Session:
 
     @contextlib.contextmanager
     def _runner(
-        self, options: playbook.PlaybookOptions, view: View, interrupt_message: str
+        self,
+        options: playbook.PlaybookOptions,
+        view: View,
+        interrupt_message: str,
+        hosts: tuple[str, ...] = (),
     ) -> Iterator[StageRunner]:
         """Yield a runner; afterwards end its processes, erase its display and pass on notes."""
-        runner = StageRunner(options, self._stream, self.redact, view)
+        site = self.loaded.site
+        ansible = AnsibleController(options, self._stream, self.redact, view)
+        optional = frozenset(hosts).difference(site.with_role(Role.CONTROL))
+        runner = StageRunner(ansible, view, hosts, optional, site.site.playbooks.stages)
         try:
-            with contextlib.closing(view), contained(), contextlib.closing(runner):
+            with contextlib.closing(view), contained(), contextlib.closing(ansible):
                 yield runner
         except KeyboardInterrupt:
             say(f"{interrupt_message}\nLog: {self.log}")
@@ -284,39 +268,6 @@ class Session:
                 self.notes.extend(note for note in runner.notes if note not in self.notes)
             elif runner.notes:
                 view.notes(runner.notes)
-
-
-def _repair_after_steps(
-    runner: StageRunner, receipts: Receipts, checks: DeployChecks, outcome: Outcome, sockets: Path
-) -> Outcome:
-    """Run a whole role if its checks fail after only some of its task files (steps) ran.
-
-    Return ``outcome`` extended by these repairs. Afterwards, ``runner.due`` holds the failed checks
-    of both passes, so that all of them are repeated at the end.
-    """
-    unfinished_hosts = {failure.host for failure in outcome.unfinished}
-    ran_roles = {
-        role: {name: reason for name, reason in hosts.items() if name not in unfinished_hosts}
-        for role, hosts in runner.due.items()
-    }
-    due = receipts.after_steps(ran_roles, partial(checks.failed, runner.reusable_sockets(sockets)))
-    stage_names = [*dict.fromkeys(role.stage for role in due if due[role])]
-    if not stage_names:
-        return outcome
-    # Omit the last line, which says that the other roles are unchanged.
-    for line in explain_due_roles(due, receipts.all_roles(stage_names))[:-1]:
-        say(line)
-    runner.due = due
-    repair_outcome = runner.run(stage_names)
-    runner.due = {role: {**due[role], **_check_failure_reasons(ran_roles[role])} for role in due}
-    return Outcome(outcome.ends + repair_outcome.ends, repair_outcome.stopped)
-
-
-def _check_failure_reasons(reason_by_host: Mapping[str, Reason]) -> dict[str, Reason]:
-    """Return only the hosts on which a role is due because of a failed check."""
-    return {
-        host: reason for host, reason in reason_by_host.items() if reason.cause is Cause.CHECK_FAILS
-    }
 
 
 def stages_of(site: Site, names: Collection[str]) -> tuple[str, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
@@ -12,7 +13,7 @@ from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from b2ct.deploy.events import Event, PlayStarted, ReadOutside, Recap, Result, Status, TaskStarted
 from b2ct.deploy.on_host import UnfinishedStage
 from b2ct.deploy.reasons import DueRoles
-from b2ct.deploy.results import Failure
+from b2ct.deploy.results import Failure, StageEnd
 from b2ct.shared.node.ssh_errors import explain
 
 #: In Ansible's error message, ssh's stderr follows this prefix.
@@ -30,11 +31,14 @@ class StageRun:
     """What happened in one run of a stage's playbook."""
 
     stage: str
+    roles: frozenset[str] = frozenset()
+    #: What a failed or killed run has left on each host.
+    earlier_unfinished: Mapping[str, UnfinishedStage] = field(default_factory=dict)
+    started_at: float = 0.0
     failed: list[Failure] = field(default_factory=list)
     unfinished: list[Failure] = field(default_factory=list)
     #: The files that the stage's ``roles`` have written, by host and role.
     paths: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    roles: frozenset[str] = frozenset()
     #: For each host, the last of these roles that ran a task there.
     _current_role: dict[str, str] = field(default_factory=dict)
     #: How many plays have started.
@@ -55,6 +59,14 @@ class StageRun:
     #: For each host that failed, the number of the play in which it failed.
     _failed_in_play: dict[str, int] = field(default_factory=dict)
 
+    def end(self) -> StageEnd:
+        """Return the result of the stage, which has taken until now."""
+        failures = tuple(dict.fromkeys(self.failed))
+        unfinished = tuple(dict.fromkeys(self.unfinished))
+        return StageEnd(
+            self.stage, time.monotonic() - self.started_at, failures, unfinished=unfinished
+        )
+
     def is_explained_by(self, absent: Collection[str]) -> bool:
         """Return whether the ``absent`` hosts account for all work that was left undone.
 
@@ -65,33 +77,28 @@ class StageRun:
             return False
         return all(failure.host in absent for failure in self.unfinished)
 
-    def settled_roles(
-        self, due: DueRoles, earlier_unfinished: Mapping[str, UnfinishedStage]
-    ) -> DueRoles:
-        """Return the due roles, with their hosts, that missed no handler in a failed stage.
-
-        The next run need not repeat their service reloads. ``earlier_unfinished`` says what
-        previous failed runs left on each host.
-        """
-
-        def has_no_missed_reload(role: str, host: str) -> bool:
-            """Return whether a role has no pending handlers on a host, from this or an earlier run.
-
-            Handlers may be pending if the role ran in the play that failed, or in a later one. A
-            role that did not run now keeps the state in which an earlier run left it.
-            """
-            failed_play = self._failed_in_play.get(host, self.play_count)
-            if role in self._last_play_of_role and self._last_play_of_role[role] >= failed_play:
-                return False
-            if (role, host) in self._roles_with_results:
-                return True
-            return host not in earlier_unfinished or role in earlier_unfinished[host]["finished"]
-
+    def settled_roles(self, due: DueRoles) -> DueRoles:
+        """Return the due roles, with their hosts, that missed no handler in a failed stage."""
         settled = {}
-        for role, hosts in due.items():
-            settled_hosts = [host for host in hosts if has_no_missed_reload(role.name, host)]
-            settled[role] = {host: hosts[host] for host in settled_hosts}
+        for role, reasons in due.items():
+            settled[role] = {
+                host: reasons[host] for host in reasons if self._is_settled(role.name, host)
+            }
         return settled
+
+    def _is_settled(self, role: str, host: str) -> bool:
+        """Return whether a role has no pending handlers on a host, from this or an earlier run.
+
+        Handlers may be pending if the role ran in the play that failed, or in a later one. A role
+        that did not run now keeps the state in which an earlier run left it.
+        """
+        failed_play = self._failed_in_play.get(host, self.play_count)
+        if role in self._last_play_of_role and self._last_play_of_role[role] >= failed_play:
+            return False
+        if (role, host) in self._roles_with_results:
+            return True
+        earlier = self.earlier_unfinished.get(host)
+        return earlier is None or role in earlier["finished"]
 
     def add(self, event: Event) -> None:
         """Update this record of the playbook's run with an event from Ansible.

@@ -29,7 +29,8 @@ def test_only_a_session_starts_ansible():
     Each assertion pins one link of the chain: the executable, its process, and the runner.
     """
     assert modules_matching(r"[\"']ansible(-playbook)?[\"'],") <= {"deploy/start_ansible"}
-    assert modules_matching(r"\bAnsibleProcess\(") == {"deploy/run"}
+    assert modules_matching(r"\bAnsibleProcess\(") == {"deploy/controller"}
+    assert modules_matching(r"\bAnsibleController\(") == {"deploy/session"}
     assert modules_matching(r"\bStageRunner\(") == {"deploy/session"}
     assert modules_matching(r"\b_?runner\(") == {"deploy/session"}
 

@@ -14,7 +14,7 @@ from b2ct.cli import main
 from b2ct.data import collection_folder
 from b2ct.declarations import roles
 from b2ct.declarations.stages import STAGES
-from b2ct.deploy import profiles, receipts
+from b2ct.deploy import profiles, receipts, recorder
 from b2ct.image.workers import cvmfs  # noqa: F401 - it reads a real role, before stages hides them
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from tests.support.sites.site_texts import BASE
@@ -129,7 +129,7 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
-    monkeypatch.setattr(receipts, "WATCHED_DIRS", (str(tmp_path / "scratch"),))
+    monkeypatch.setattr(recorder, "WATCHED_DIRS", (str(tmp_path / "scratch"),))
     for module in ("deploy.profiles", "declarations.roles", "declarations.stages"):
         monkeypatch.setattr(
             f"b2ct.{module}.collection_folder",

@@ -5,13 +5,18 @@ from __future__ import annotations
 import json
 import shlex
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from b2ct.declarations.stages import STAGES
 from b2ct.deploy import on_host
+from b2ct.deploy.due import Decision, FailedChecks, all_roles, changed_roles
+from b2ct.deploy.hashes import InputHashes
+from b2ct.deploy.reasons import DueRoles
 from b2ct.deploy.receipts import Receipts
+from b2ct.deploy.recorder import Recorder
+from b2ct.deploy.stage_run import StageRun
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
@@ -80,12 +85,39 @@ def nothing_fails(roles: object) -> Mapping[tuple[str, str], str]:
     return {}
 
 
+class Engine:
+    """The steps of one deployment that need no Ansible: deciding, and recording."""
+
+    def __init__(self, hosts: ReceiptHosts, site: Fleet, key: bytes = b"key") -> None:
+        self.receipts = Receipts(hosts, site)
+        self.hashes = InputHashes(self.receipts, key)
+        self.recorder = Recorder(self.hashes)
+
+    def all_roles(self, stages: Iterable[str] = STAGES) -> DueRoles:
+        return all_roles(self.receipts, stages).due
+
+    def decide(
+        self,
+        stages: Iterable[str] = STAGES,
+        checks: Callable[[Mapping[str, Collection[str]]], FailedChecks] = nothing_fails,
+    ) -> Decision:
+        changed = changed_roles(self.hashes, all_roles(self.receipts, stages))
+        return changed.with_dependents(checks(changed.unchanged_roles()))
+
+    def due(self, *arguments: Any) -> DueRoles:
+        return self.decide(*arguments).due
+
+    def finish(self, due: DueRoles, paths: Any, next_stage: DueRoles) -> None:
+        """Record that the roles have succeeded, and have written ``paths``."""
+        self.recorder.finish(due, StageRun("", paths=paths), next_stage)
+
+
 def deploy(hosts: ReceiptHosts, site: Fleet, *files: str) -> None:
     """Record receipts for a successful run of all roles, without running any.
 
     ``files`` are recorded as the files that the role squid manages on cache1.
     """
-    receipts = Receipts(hosts, site, b"key")
-    all_roles = receipts.all_roles(STAGES)
-    assert receipts.begin(all_roles)[1] == {}
-    receipts.finish(all_roles, {("cache1", "squid"): files}, {})
+    engine = Engine(hosts, site)
+    due = engine.all_roles()
+    assert engine.recorder.begin(due)[1] == {}
+    engine.finish(due, {("cache1", "squid"): files}, {})

@@ -12,6 +12,8 @@ from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.deploy.controller import AnsibleController
+from b2ct.deploy.deployment import Deployment
 from b2ct.deploy.results import Outcome
 from b2ct.deploy.run import StageRunner
 from b2ct.remote.hosts import CommandResult, RemoteHosts
@@ -44,8 +46,12 @@ def deploy_refusal(b2ct, monkeypatch):
     The message is empty if the deployment was allowed and Ansible started.
     """
     ansible_runs = []
-    monkeypatch.setattr(StageRunner, "prepare", lambda *_: None)
-    monkeypatch.setattr(StageRunner, "run", lambda *_: ansible_runs.append(True) or Outcome(()))
+    monkeypatch.setattr(AnsibleController, "start", lambda *_: None)
+    monkeypatch.setattr(
+        Deployment,
+        "run",
+        lambda _, decision, __: ansible_runs.append(True) or (decision, Outcome(())),
+    )
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
 
     def deploy(deployed, *args):
@@ -503,8 +509,8 @@ def test_ceph_pool_and_fsid_changes_are_refused_while_images_exist(
 
 def test_settings_are_not_compared_if_no_role_needs_to_run(deployed_small, b2ct, monkeypatch):
     """The comparison function is replaced with None, so calling it would fail."""
-    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._reason_to_run", lambda *_: None)
-    monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr("b2ct.deploy.due._reason_to_run", lambda *_: None)
+    monkeypatch.setattr(Deployment, "run", lambda _, decision, __: (decision, Outcome(())))
     monkeypatch.setattr("b2ct.deploy.session.find_unsafe_changes", None)
     assert b2ct("plan").exit_code == 0
 

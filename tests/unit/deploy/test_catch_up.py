@@ -13,7 +13,7 @@ from ansible.playbook.task import Task
 from ansible.plugins.loader import callback_loader
 
 from b2ct.declarations.stages import stage_roles
-from b2ct.deploy import profiles, receipts
+from b2ct.deploy import profiles, recorder
 from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from tests.support.deploy.fixtures import EMPTY_PLAYBOOK, ROOT, Run
 
@@ -112,7 +112,7 @@ def test_after_kill_plan_shows_and_deploy_performs_missed_reloads(
     """
     with monkeypatch.context() as killed:
         # Simulate a killed run: the node keeps its mark of an unfinished run.
-        killed.setattr(receipts.Receipts, "unmark", lambda *_: None)
+        killed.setattr(recorder.Recorder, "_unmark", lambda *_: None)
         assert b2ct("deploy", "--stage", "base").exit_code == 1
     pop_reloads(scratch)
     (scratch / "fail").unlink()
@@ -176,7 +176,7 @@ def test_files_whose_changed_status_a_task_reads_are_watched() -> None:
                     ]
     paths = [path for path in registered_paths if path.startswith("/")]
     assert len(paths) > 10
-    assert [path for path in paths if not path.startswith(receipts.WATCHED_DIRS)] == []
+    assert [path for path in paths if not path.startswith(recorder.WATCHED_DIRS)] == []
 
 
 def test_active_node_roles_get_receipts_only_on_both_nodes_together() -> None:

@@ -99,7 +99,7 @@ def store_node_receipts(folder: Path) -> FileAndReader:
     local = Connection("localhost", local=True, become=False)
     target = Target("node1", ("all",), {"ansible_python_interpreter": sys.executable}, local)
     fleet = SimpleNamespace(targets=[target], groups={"all": ["node1", "node2"]})
-    return file, lambda: receipts.Receipts(RemoteHosts(None, {"node1": local}, folder), fleet, b"")
+    return file, lambda: receipts.Receipts(RemoteHosts(None, {"node1": local}, folder), fleet)
 
 
 @pytest.mark.parametrize(

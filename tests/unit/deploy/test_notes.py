@@ -102,8 +102,8 @@ def test_plan_shows_each_warning_once_as_note(b2ct: Run) -> None:
 def test_notes_are_printed_after_ctrl_c(
     b2ct: Run, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def interrupted_stage(runner: StageRunner, name: str) -> None:
-        real_stage(runner, name)
+    def interrupted_stage(*arguments: object) -> None:
+        real_stage(*arguments)
         raise KeyboardInterrupt
 
     real_stage = StageRunner.stage

@@ -17,13 +17,13 @@ import pytest
 
 from b2ct.declarations.stages import PRECHECK, STAGES
 from b2ct.deploy import on_host
+from b2ct.deploy.hashes import derive_hash_key
 from b2ct.deploy.reasons import Cause, DueRoles, Reason
-from b2ct.deploy.receipts import Receipts, derive_hash_key
 from b2ct.deploy.view import explain_due_roles
 from b2ct.inventory.shared import MAX_INLINE_ENTRIES, shared_list
 from b2ct.remote.fleet import Fleet
 from tests.support.deploy.fixtures import clear_role_caches
-from tests.support.deploy.receipts import ROOT, ReceiptHosts, deploy, nothing_fails, read
+from tests.support.deploy.receipts import ROOT, Engine, ReceiptHosts, deploy, read
 
 pytestmark = pytest.mark.integration
 
@@ -59,7 +59,7 @@ def due_roles(fake_nodes: ReceiptHosts, example_fleet: Fleet) -> Again:
     deploy(fake_nodes, example_fleet)
 
     def find_due(site: Fleet = example_fleet, key: bytes = b"key") -> DueRoles:
-        return Receipts(fake_nodes, site, key).due(STAGES, nothing_fails)
+        return Engine(fake_nodes, site, key).due()
 
     return find_due
 
@@ -143,7 +143,7 @@ def test_every_role_of_example_site_has_an_edit_case(
     fake_nodes: ReceiptHosts, example_fleet: Fleet
 ) -> None:
     """Each role needs an entry in ``EDITS_BY_ROLE``, unless the example site does not use it."""
-    all_roles = Receipts(fake_nodes, example_fleet, b"key").all_roles(STAGES)
+    all_roles = Engine(fake_nodes, example_fleet).all_roles()
     used_roles = {role.name for role, hosts in all_roles.items() if hosts}
     assert used_roles - set(EDITS_BY_ROLE) == {PRECHECK}
 
@@ -165,7 +165,7 @@ def test_receipts_record_time_of_last_run_of_stage(
     before = datetime.now(UTC)
     deploy(fake_nodes, example_fleet)
     after = datetime.now(UTC)
-    assert before <= Receipts(fake_nodes, example_fleet, b"key").last_run("base") <= after
+    assert before <= Engine(fake_nodes, example_fleet).receipts.last_run("base") <= after
 
 
 def test_host_vars_change_reruns_role_on_that_host(due_roles: Again, tmp_path: Path) -> None:
@@ -176,15 +176,15 @@ def test_host_vars_change_reruns_role_on_that_host(due_roles: Again, tmp_path: P
 
 def test_role_of_never_enabled_feature_does_not_run(fake_nodes, example_fleet) -> None:
     """The example site does not enable rOCCI, the only feature of the occi stage."""
-    receipts = Receipts(fake_nodes, example_fleet, b"key")
-    assert hosts_by_role(receipts.due(["occi"], nothing_fails)) == {}
-    assert hosts_by_role(receipts.all_roles(["occi"])) == {}
+    engine = Engine(fake_nodes, example_fleet)
+    assert hosts_by_role(engine.due(["occi"])) == {}
+    assert hosts_by_role(engine.all_roles(["occi"])) == {}
 
 
 def test_role_of_disabled_feature_runs_where_it_left_traces(fake_nodes, example_fleet) -> None:
     """rOCCI is off, but control2 reports its files (``used``), so the role must remove them."""
     fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
-    due = Receipts(fake_nodes, example_fleet, b"key").due(["occi"], nothing_fails)
+    due = Engine(fake_nodes, example_fleet).due(["occi"])
     assert hosts_by_role(due) == {"occi/rocci": "control2"}
 
 
@@ -193,10 +193,10 @@ def test_an_interrupted_removal_is_finished_although_no_trace_is_left(
 ) -> None:
     """A run that removes rOCCI from control2 is killed after the role's files are gone."""
     fake_nodes.changed["control2"] = {"used": ["occi/rocci"]}
-    killed_run = Receipts(fake_nodes, example_fleet, b"key")
-    killed_run.begin(killed_run.all_roles(["occi"]))
+    killed_run = Engine(fake_nodes, example_fleet)
+    killed_run.recorder.begin(killed_run.all_roles(["occi"]))
     fake_nodes.changed.clear()
-    due = Receipts(fake_nodes, example_fleet, b"key").due(["occi"], nothing_fails)
+    due = Engine(fake_nodes, example_fleet).due(["occi"])
     assert hosts_by_role(due) == {"occi/rocci": "control2"}
 
 
@@ -205,8 +205,8 @@ def test_a_switch_that_depends_on_facts_is_left_to_ansible(fake_nodes, tmp_path:
     (tmp_path / "site/host_vars").mkdir(parents=True)
     switch = "rocci_enabled: \"{{ ansible_facts.os_family | default('') == 'Debian' }}\"\n"
     (tmp_path / "site/host_vars/control1.yml").write_text(switch)
-    receipts = Receipts(fake_nodes, read(tmp_path / "site"), b"key")
-    assert hosts_by_role(receipts.all_roles(["occi"])) == {"occi/rocci": "control1"}
+    engine = Engine(fake_nodes, read(tmp_path / "site"))
+    assert hosts_by_role(engine.all_roles(["occi"])) == {"occi/rocci": "control1"}
 
 
 @pytest.mark.parametrize("switch", ["kernel_arguments", "passthrough", "offered_devices"])
@@ -214,7 +214,7 @@ def test_any_of_several_switches_turns_a_feature_on(fake_nodes, example_fleet, s
     """The hardware role skips a node unless one of these variables is set; cache1 has none."""
 
     def hardware_hosts(fleet: Fleet) -> set[str]:
-        all_roles = Receipts(fake_nodes, fleet, b"key").all_roles(["base"])
+        all_roles = Engine(fake_nodes, fleet).all_roles(["base"])
         return {
             name for role, hosts in all_roles.items() if role.name == "hardware" for name in hosts
         }
@@ -233,9 +233,9 @@ def test_failing_check_runs_role_of_disabled_feature(fake_nodes, example_fleet) 
     def failing_checks(roles):
         return {("control1", "rocci"): "it runs"} if "rocci" in roles["control1"] else {}
 
-    assert hosts_by_role(
-        Receipts(fake_nodes, example_fleet, b"key").due(["occi"], failing_checks)
-    ) == {"occi/rocci": "control1"}
+    assert hosts_by_role(Engine(fake_nodes, example_fleet).due(["occi"], failing_checks)) == {
+        "occi/rocci": "control1"
+    }
 
 
 def test_a_node_reports_the_roles_whose_traces_it_has(tmp_path: Path) -> None:
@@ -286,9 +286,9 @@ def test_unfinished_role_runs_again(
 
     If it finishes only after another run, its roles still count as not done.
     """
-    first_run = Receipts(fake_nodes, example_fleet, b"key")
+    first_run = Engine(fake_nodes, example_fleet)
     all_roles = first_run.all_roles(["cache"])
-    first_run.begin(all_roles)
+    first_run.recorder.begin(all_roles)
     assert set(hosts_by_role(due_roles())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
     # Now suppose that the first run was only slow, and that another admin has meanwhile deployed
     # from another workstation.
@@ -367,13 +367,14 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     whole base role run there.
     """
     conf = tmp_path / "chrony.conf"
-    receipts = Receipts(fake_nodes, example_fleet, b"key")
-    receipts.begin(all_roles := receipts.all_roles(STAGES))
-    receipts.finish(all_roles, {("node3", "base"): [str(conf)]}, {})
+    engine = Engine(fake_nodes, example_fleet)
+    engine.recorder.begin(all_roles := engine.all_roles())
+    engine.finish(all_roles, {("node3", "base"): [str(conf)]}, {})
     with_node4 = read(tmp_path / "site", ("  cache1:\n", NODE4))
 
-    receipts = Receipts(fake_nodes, with_node4, b"key")
-    due = receipts.due(STAGES, nothing_fails)
+    engine = Engine(fake_nodes, with_node4)
+    decision = engine.decide()
+    due = decision.due
     assert {str(role): [*due[role]["node3"].steps] for role in due if "node3" in due[role]} == {
         "base/base": ["hosts.yml", "ports.yml"],
         "opennebula/opennebula_node": ["peers.yml", "port_settings.yml"],
@@ -385,19 +386,17 @@ def test_new_node_reruns_only_single_steps_on_other_hypervisors(
     assert reasons.keys() == {
         *("precheck", "base", "fence", "cluster", "opennebula_frontend", "opennebula_objects")
     }
-    checked_roles = {}
-    repairs = receipts.after_steps(
-        due, lambda roles: checked_roles.update(roles) or {("node3", "base"): "Time"}
-    )
+    checked_roles = decision.roles_in_steps(())
+    repairs = decision.repairs({("node3", "base"): "Time"}).due
     assert (checked_roles["node3"], checked_roles["node4"]) == ({"base", "opennebula_node"}, set())
     assert hosts_by_role(repairs) == {"base/base": "node3"}
 
-    receipts.begin(due)
-    receipts.finish(due, {}, {})
-    assert hosts_by_role(Receipts(fake_nodes, with_node4, b"key").due(STAGES, nothing_fails)) == {}
+    engine.recorder.begin(due)
+    engine.finish(due, {}, {})
+    assert hosts_by_role(Engine(fake_nodes, with_node4).due()) == {}
     # After a single step, the receipt still lists the files of the whole role.
     conf.touch()
-    due = Receipts(fake_nodes, with_node4, b"key").due(STAGES, nothing_fails)
+    due = Engine(fake_nodes, with_node4).due()
     assert [reason for hosts in due.values() for reason in hosts.values() if reason.detail] == [
         Reason(Cause.FILE_CHANGED, detail=str(conf))
     ]
@@ -445,12 +444,12 @@ def test_a_file_changed_by_hand_runs_its_role(
         str(tmp_path / "no"),
         str(file),
     )
-    receipts = Receipts(fake_nodes, example_fleet, b"key")
-    assert not any(receipts.due(STAGES, nothing_fails).values())
+    engine = Engine(fake_nodes, example_fleet)
+    assert not any(engine.due().values())
     subprocess.run(["sh", "-euc", script.format(file)], check=True)
-    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
+    due = Engine(fake_nodes, example_fleet).due()
     assert hosts_by_role(due) == {"cache/squid": "cache1"}
-    assert explain_due_roles(due, receipts.all_roles(STAGES))[0] == (
+    assert explain_due_roles(due, engine.all_roles())[0] == (
         f"cache: squid runs on cache1: {file} is not as it left it"
     )
 
@@ -465,7 +464,7 @@ def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
         checked_roles.update(roles)
         return {("control1", "opennebula_frontend"): "It runs", ("cache1", "squid"): "It listens"}
 
-    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, failing_checks)
+    due = Engine(fake_nodes, example_fleet).due(STAGES, failing_checks)
     assert hosts_by_role(due) == {
         "opennebula/opennebula_frontend": HA_PAIR,
         "opennebula/pair_pacemaker": HA_PAIR,
@@ -479,7 +478,7 @@ def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
 def test_new_b2ct_release_reruns_base_role_on_all_hosts(
     due_roles: Again, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("b2ct.deploy.receipts.release_fingerprint", lambda: ["0.2.0"])
+    monkeypatch.setattr("b2ct.deploy.hashes.release_fingerprint", lambda: ["0.2.0"])
     assert hosts_by_role(due_roles())["base/base"] == ALL_HOSTS
 
 
@@ -545,7 +544,7 @@ def test_workstation_cache_differences_do_not_rerun_roles(
         return site
 
     def due(site: Fleet) -> set[str]:
-        return set(hosts_by_role(Receipts(fake_nodes, site, b"key").due(STAGES, nothing_fails)))
+        return set(hosts_by_role(Engine(fake_nodes, site).due()))
 
     deploy(fake_nodes, site_on_workstation("ada", "a", "1"))
     assert due(site_on_workstation("bob", "a", "2")) == set()
@@ -600,7 +599,7 @@ def test_role_without_meta_b2ct_yml_always_runs(
     """opennebula_node includes known_hosts, so it runs if either role lacks the file."""
     (collection / "roles" / role / "meta" / "b2ct.yml").unlink()
     deploy(fake_nodes, example_fleet)
-    due = Receipts(fake_nodes, example_fleet, b"key").due(STAGES, nothing_fails)
+    due = Engine(fake_nodes, example_fleet).due()
     assert hosts_by_role(due)["opennebula/opennebula_node"] == "node1 node2 node3"
     assert "cache/squid" not in hosts_by_role(due)
 
@@ -650,7 +649,7 @@ def test_shared_list_affects_receipts_but_is_hashed_only_once(
         return replace(example_fleet, targets=targets)
 
     def due(site: Fleet) -> dict[str, str]:
-        return hosts_by_role(Receipts(fake_nodes, site, b"key").due(STAGES, nothing_fails))
+        return hosts_by_role(Engine(fake_nodes, site).due())
 
     deploy(fake_nodes, with_peers("last"))
     assert due(with_peers("other")) == due(with_peers("last", "peer1")) == {"base/base": ALL_HOSTS}
@@ -687,17 +686,17 @@ def test_one_call_per_host_finishes_a_stage_and_begins_the_next(
 
     An earlier run was killed in the network stage. node3 is unreachable during ``finish``.
     """
-    killed_run = Receipts(fake_nodes, example_fleet, b"key")
-    killed_run.begin(killed_run.all_roles(["network"]))
-    receipts = Receipts(fake_nodes, example_fleet, b"key")
-    base = receipts.all_roles(["base"])
-    network = receipts.all_roles(["network"])
-    receipts.begin(base)
+    killed_run = Engine(fake_nodes, example_fleet)
+    killed_run.recorder.begin(killed_run.all_roles(["network"]))
+    engine = Engine(fake_nodes, example_fleet)
+    base = engine.all_roles(["base"])
+    network = engine.all_roles(["network"])
+    engine.recorder.begin(base)
     fake_nodes.calls.clear()
     fake_nodes.changed["node3"] = None
-    receipts.finish(base, {}, network)
+    engine.finish(base, {}, network)
     fake_nodes.changed.clear()
-    unfinished, unreachable = receipts.begin(network)
+    unfinished, unreachable = engine.recorder.begin(network)
     # Only the unreachable host is called again, and the unfinished work of the killed run is still
     # reported.
     assert fake_nodes.calls == [*ALL_HOSTS.split(), "node3"]

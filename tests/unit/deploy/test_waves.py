@@ -83,16 +83,16 @@ def test_host_whose_wave_never_ran_keeps_its_pending_reloads():
     """
     role = real_stages.StageRole("base", "base", 0, "all")
     task = Task("Write", "base")
-    played = StageRun("base", roles=frozenset({"base"}))
+    pending = {"watched": [], "written": ["/etc/nftables.conf"], "finished": []}
+    pending_by_host = dict.fromkeys(("first", "second", "third"), pending)
+    played = StageRun("base", frozenset({"base"}), pending_by_host)
     for event in (
         *(PlayStarted("wave 1"), TaskStarted(task), Result("first", task, Status.CHANGED, 0)),
         *(PlayStarted("wave 2"), Result("second", Task("Gathering Facts"), Status.FAILED, 0)),
     ):
         played.add(event)
     hosts = dict.fromkeys(("first", "second", "third", "clean"), Reason(Cause.NEW))
-    pending = {"watched": [], "written": ["/etc/nftables.conf"], "finished": []}
-    pending_by_host = dict.fromkeys(("first", "second", "third"), pending)
-    assert [*played.settled_roles({role: hosts}, pending_by_host)[role]] == ["first", "clean"]
+    assert [*played.settled_roles({role: hosts})[role]] == ["first", "clean"]
 
 
 def test_file_of_included_role_is_credited_to_calling_role_of_same_host():

@@ -17,6 +17,9 @@ import pytest
 from b2ct.declarations import stages
 from b2ct.deploy import playbook
 from b2ct.deploy.checks import DeployChecks
+from b2ct.deploy.controller import AnsibleController
+from b2ct.deploy.deployment import Deployment
+from b2ct.deploy.due import Decision
 from b2ct.deploy.events import Result, Status, Task
 from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.run import StageRunner
@@ -26,7 +29,7 @@ from b2ct.remote.fleet import Fleet
 from b2ct.text.redact import Redactor
 from b2ct.verify.model import Check, Outcome
 from tests.support.deploy.fixtures import Run
-from tests.support.deploy.receipts import EXAMPLE, ReceiptHosts, deploy, nothing_fails, read
+from tests.support.deploy.receipts import EXAMPLE, Engine, ReceiptHosts, deploy, read
 
 pytestmark = pytest.mark.integration
 
@@ -39,12 +42,14 @@ class RecordingRunner(StageRunner):
 
     results: dict[str, list[Result]] = field(default_factory=dict)
     plays: list[dict[str, Any]] = field(default_factory=list)
+    decision: Decision = field(default_factory=Decision)
 
-    def stage(self, stage: str) -> Any:
+    def stage(self, stage: str, *arguments: Any) -> Any:
         self.reports = self.results.get(stage, [])
-        return super().stage(stage)
+        with patch.multiple(self.ansible, run=self._record, run_apart=self._record):
+            return super().stage(stage, *arguments)
 
-    def _run_playbook(self, plays: Any, on_event: playbook.OnEvent) -> playbook.PlaybookExit:
+    def _record(self, plays: Any, on_event: playbook.OnEvent, *_: Any) -> playbook.PlaybookExit:
         self.plays += stages.read_plays(plays)
         for result in self.reports:
             on_event(result)
@@ -54,7 +59,7 @@ class RecordingRunner(StageRunner):
         """Return the roles due in full, not only as steps, on hosts other than ``without``."""
         return {
             role.name
-            for role, hosts in self.due.items()
+            for role, hosts in self.decision.due.items()
             if any(name != without and not reason.steps for name, reason in hosts.items())
         }
 
@@ -71,21 +76,20 @@ def simulate_deploy(
 
     With a dead host, the opennebula stage reports that it missed a peer, followed by ``reports``.
     """
-    receipts = Receipts(fake_nodes, site, b"key")
-    runner = RecordingRunner(
-        playbook.PlaybookOptions(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View()
-    )
-    runner.receipts = receipts
-    runner.due = receipts.due(stages.STAGES, nothing_fails)
-    runner.hosts = site.groups["all"]
-    runner.optional = frozenset(runner.hosts) - CONTROL_NODES
+    engine = Engine(fake_nodes, site)
+    options = playbook.PlaybookOptions(EXAMPLE, mitogen=False)
+    ansible = AnsibleController(options, io.StringIO(), Redactor(()), View())
+    hosts = site.groups["all"]
+    runner = RecordingRunner(ansible, View(), hosts, frozenset(hosts) - CONTROL_NODES)
     if dead_host:
         runner.results["precheck"] = [task_result(dead_host, "precheck", Status.UNREACHABLE)]
         runner.results["opennebula"] = [
             task_result("control1", "known_hosts", missed=True),
             *reports,
         ]
-    assert not runner.run(list(stages.STAGES)).stopped
+    deployment = Deployment(runner, fake_nodes.sockets, engine.hashes)
+    runner.decision, outcome = deployment.run(engine.decide(), list(stages.STAGES))
+    assert not outcome.stopped
     return runner
 
 
@@ -154,7 +158,7 @@ def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
         checked.update(roles)
         return {("node3", "opennebula_node"): "libvirt runs"}
 
-    due = Receipts(fake_nodes, fleet_with_new_user, b"key").due(stages.STAGES, libvirt_is_stopped)
+    due = Engine(fake_nodes, fleet_with_new_user).due(stages.STAGES, libvirt_is_stopped)
     assert all("base" in checked[name] for name in fleet_with_new_user.groups["all"])
     assert {role.name for role in due if "node3" in due[role]} == {"precheck", "opennebula_node"}
 

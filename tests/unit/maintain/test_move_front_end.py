@@ -10,8 +10,8 @@ import shutil
 
 import pytest
 
+from b2ct.deploy.deployment import Deployment
 from b2ct.deploy.results import Outcome
-from b2ct.deploy.run import StageRunner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
 from tests.support.maintain.restore import (
@@ -37,8 +37,10 @@ def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_check
     restore_site = RestoreSite(bench, monkeypatch)
     # Keep the real deploy, so that the restore's deployments still check for changed settings.
     monkeypatch.setattr(RunningSite, "deploy", real_deploy)
-    monkeypatch.setattr(Session, "_read_receipts", lambda *_, **__: None)
-    monkeypatch.setattr(StageRunner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr(
+        Session, "_read_nodes", lambda _, runner, __, sockets, full: Deployment(runner, sockets)
+    )
+    monkeypatch.setattr(Deployment, "run", lambda _, decision, __: (decision, Outcome(())))
     monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
     for name in ("control2", "node1"):  # all fake nodes share the test host's name
         bench.write(bench.folder / f"host_vars/{name}.yml", 'base_hostname: ""\n')

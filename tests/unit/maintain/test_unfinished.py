@@ -10,8 +10,8 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.deployment import Deployment
 from b2ct.deploy.locking import locked
-from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
@@ -152,7 +152,7 @@ def test_unfinished_database_restore_blocks_deploy_and_backup(bench, monkeypatch
     bench.data["backup"] = {"repository": str(bench.nodes / "backups"), "images": False}
     bench.save()
     bench.put("control1", "var/lib/b2ct-database-restore.stopped")
-    monkeypatch.setattr(Receipts, "all_roles", must_not_run)
+    monkeypatch.setattr(Deployment, "decide", must_not_run)
     monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", must_not_run)
     options = ("--stage", "base") if command == "deploy" else ()
     assert "database restore is not finished" in bench.b2ct(command, *options, code=2).output
@@ -182,7 +182,7 @@ def test_stale_record_on_a_node_does_not_block_deploying_it(bench, monkeypatch):
         down_marker = bench.put("node3", "down")
         running_site.job("restore").end()
     down_marker.unlink()
-    monkeypatch.setattr(Receipts, "all_roles", lambda *_: (_ for _ in ()).throw(Killed))
+    monkeypatch.setattr(Deployment, "decide", lambda *_: (_ for _ in ()).throw(Killed))
     with pytest.raises(Killed):
         bench.b2ct("deploy", "node3", "--stage", "base")
 
