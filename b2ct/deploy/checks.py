@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import re
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from b2ct.deploy.due import FailedChecks
 from b2ct.deploy.reasons import Cause, DueRoles
 from b2ct.deploy.results import Failure
 from b2ct.load import LoadedSite
@@ -54,13 +56,13 @@ class DeployChecks:
         self._ignored = ignored
         self._areas: dict[str, Area] = {}
         #: The names of the areas that were checked on each host.
-        self._areas_by_host: dict[str, set[str]] = {}
+        self._areas_by_host: dict[str, set[str]] = defaultdict(set)
         #: The checks that failed before the roles ran, by host and role.
         self._initial_failures: dict[tuple[str, str], list[Check]] = {}
 
     def failed(
         self, sockets: Path | None, roles_by_host: Mapping[str, Collection[str]]
-    ) -> Mapping[tuple[str, str], str]:
+    ) -> FailedChecks:
         """Run the checks of the given roles on each host, to find the roles that must run again.
 
         Map each (host, role) that could repair a failure to the title of its first failed check. A
@@ -68,16 +70,15 @@ class DeployChecks:
         file of checks, and ``sockets`` is the directory of ssh connections to reuse.
         """
         from b2ct import verify
+        from b2ct.verify.gate import excuse
 
         self._areas = {area.name: area for area in verify.find_areas(self._loaded.path.parent, ())}
-        areas_by_host = {
-            host: {name for name, area in self._areas.items() if {*area.roles} & {*host_roles}}
-            for host, host_roles in roles_by_host.items()
-        }
-        self._areas_by_host |= {
-            host: self._areas_by_host.get(host, set()) | area_names
-            for host, area_names in areas_by_host.items()
-        }
+        areas_by_host = {}
+        for host, roles in roles_by_host.items():
+            areas_by_host[host] = {
+                name for name, area in self._areas.items() if {*area.roles} & {*roles}
+            }
+            self._areas_by_host[host] |= areas_by_host[host]
         failures: dict[tuple[str, str], list[Check]] = {}
         for check in self._run_areas(areas_by_host, sockets):
             if self._needs_unreachable_host(check):
@@ -85,7 +86,7 @@ class DeployChecks:
                     check.host, f"a check does not pass yet: {check.title}: {check.detail}"
                 )
                 continue
-            if exemption := self._exemption_reason(check):
+            if exemption := excuse(check, self._ignored):
                 self._add_note(check.host, f"a check fails ({exemption}): {check.summary}")
                 continue
             # The failure for a host that became unreachable belongs to no area.
@@ -116,31 +117,33 @@ class DeployChecks:
         if not stage_by_check:
             return [], []
         say("Repeating the checks that have failed.")
-        deadline = time.monotonic() + RECHECK_TIMEOUT_S
-        failed = self._still_failed(stage_by_check)
-        while must_pass := [
-            check for check in failed if all_stages and not self._may_still_fail(check)
-        ]:
-            if time.monotonic() >= deadline:
-                break
-            say(f"  waiting up to {human_time(deadline - time.monotonic())}: {must_pass[0].title}")
-            time.sleep(RECHECK_INTERVAL_S)
-            failed = self._still_failed(stage_by_check)
+        failed, must_pass = self._wait_for(stage_by_check, all_stages=all_stages)
+        last_stage = next(reversed(stage_by_check.values()))
 
         def as_failure(check: Check, verdict: str) -> Failure:
-            """Convert a failed check to a ``Failure`` of the stage whose role should have fixed it.
-
-            A failure that is new, such as a lost connection, is attributed to the last of these
-            stages.
-            """
-            stage = stage_by_check.get(_check_key(check)) or next(reversed(stage_by_check.values()))
-            message = f"a check {verdict}: {check.summary}"
-            return Failure(stage, check.host, check.title, message)
+            """Blame the stage that should have fixed the check; for a new failure, the last one."""
+            stage = stage_by_check.get(_check_key(check), last_stage)
+            return Failure(stage, check.host, check.title, f"a check {verdict}: {check.summary}")
 
         deferred = [
             as_failure(check, "does not pass yet") for check in failed if check not in must_pass
         ]
         return [as_failure(check, "still fails") for check in must_pass], deferred
+
+    def _wait_for(
+        self, check_keys: Collection[tuple[str, str, str]], *, all_stages: bool
+    ) -> tuple[list[Check], list[Check]]:
+        """Repeat checks until the timeout; return the failed ones, and those that had to pass."""
+        deadline = time.monotonic() + RECHECK_TIMEOUT_S
+        while True:
+            failed = self._still_failed(check_keys)
+            must_pass = [
+                check for check in failed if all_stages and not self._may_still_fail(check)
+            ]
+            if not must_pass or time.monotonic() >= deadline:
+                return failed, must_pass
+            say(f"  waiting up to {human_time(deadline - time.monotonic())}: {must_pass[0].title}")
+            time.sleep(RECHECK_INTERVAL_S)
 
     def _still_failed(self, check_keys: Collection[tuple[str, str, str]]) -> list[Check]:
         """Rerun the checks given as (host, area, name), and return those that still fail.
@@ -148,10 +151,9 @@ class DeployChecks:
         A failure to reach a host is returned too. It belongs to no area (file of checks), so
         repeating one means running all areas that were checked on that host.
         """
-        areas_by_host: dict[str, set[str]] = {}
+        areas_by_host: dict[str, set[str]] = defaultdict(set)
         for host, area, _ in check_keys:
-            area_names = {area} if area in self._areas else self._areas_by_host[host]
-            areas_by_host[host] = areas_by_host.get(host, set()) | area_names
+            areas_by_host[host] |= {area} if area in self._areas else self._areas_by_host[host]
         # Use new connections, because the run may have changed the network.
         failed = self._run_areas(areas_by_host)
         return [
@@ -159,16 +161,6 @@ class DeployChecks:
             for check in failed
             if _check_key(check) in check_keys or check.area not in self._areas
         ]
-
-    def _exemption_reason(self, check: Check) -> str:
-        """Return why a failed check should only produce a note, or "" if it counts as a failure.
-
-        A check is exempt if the admin ignores it, or if an external service or an exhausted limit
-        is the cause.
-        """
-        from b2ct.verify.gate import excuse
-
-        return excuse(check, self._ignored)
 
     def _needs_unreachable_host(self, check: Check) -> bool:
         """Return whether a check fails because a hypervisor is down, which no role can fix.
@@ -193,10 +185,12 @@ class DeployChecks:
         check that depends on other nodes (``area.of_others``) may also fail if the run leaves nodes
         out.
         """
+        from b2ct.verify.gate import excuse
+
         area = self._areas.get(check.area)
         if area is None:
             return False
-        if self._exemption_reason(check) or check.is_among(area.later):
+        if excuse(check, self._ignored) or check.is_among(area.later):
             return True
         is_partial_run = len(self._fleet.targets) < len(self._loaded.site.nodes)
         return is_partial_run and check.is_among(area.of_others)

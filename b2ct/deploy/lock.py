@@ -53,18 +53,10 @@ class Holder:
 class LockTakenError(B2ctError):
     """Another run has the lock."""
 
-    holder: Holder | None = None
-
-
-def lock_taken_error(lock_holder: Holder | None, hint: str) -> B2ctError:
-    """Return the error for a run that cannot get the lock because another run holds it."""
-    error = LockTakenError(
-        "another run is changing the nodes of this site"
-        + (f": {lock_holder}" if lock_holder else ""),
-        hint,
-    )
-    error.holder = lock_holder
-    return error
+    def __init__(self, holder: Holder | None, hint: str) -> None:
+        who = f": {holder}" if holder else ""
+        super().__init__(f"another run is changing the nodes of this site{who}", hint)
+        self.holder = holder
 
 
 @contextlib.contextmanager
@@ -120,7 +112,7 @@ def _flock_or_fail(path: Path, fd: int) -> None:
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise lock_taken_error(
+        raise LockTakenError(
             _read_holder(fd), "wait until it has ended, or end it with Ctrl-C"
         ) from None
     except OSError as error:

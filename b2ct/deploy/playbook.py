@@ -113,7 +113,7 @@ class AnsibleProcess:
             (folder / "first.yml").write_text(first, encoding="utf-8")
             playbook_files = [folder / "first.yml", *self._pipes] if first else self._pipes
             vault_fds = [
-                (vault_id, stack.enter_context(_memory_fd(password)))
+                (vault_id, stack.enter_context(memory_file(password)).fileno())
                 for vault_id, password in options.vault
             ]
             become_fd = stack.enter_context(_pipe_fd(options.become_password or ""))
@@ -314,13 +314,6 @@ def _sigint_not_ignored() -> Iterator[None]:
             signal.signal(signal.SIGINT, lambda *_: None)
             stack.callback(signal.signal, signal.SIGINT, signal.SIG_IGN)
         yield
-
-
-@contextlib.contextmanager
-def _memory_fd(content: bytes) -> Iterator[int]:
-    """Yield the descriptor of an in-memory file with this content, for Ansible to read."""
-    with memory_file(content) as file:
-        yield file.fileno()
 
 
 @contextlib.contextmanager

@@ -274,8 +274,9 @@ def stages_of(site: Site, names: Collection[str]) -> tuple[str, ...]:
     """Return the named stages, or all of them; refuse a custom playbook that cannot start."""
     custom_playbooks = site.site.playbooks.stages
     selected_stages = select_stages(names, custom_playbooks)
-    for file in (file for stage in selected_stages for file in custom_playbooks.get(stage, ())):
-        check_playbook(file)
+    for stage in selected_stages:
+        for file in custom_playbooks.get(stage, ()):
+            check_playbook(file)
     return selected_stages
 
 

@@ -69,7 +69,7 @@ def hold(
     with _run_agent(nodes, _owner_id(state_dir)) as agent:
         verdict = _read_verdict(agent)
         if verdict["is"] == "other":
-            raise lock.lock_taken_error(
+            raise lock.LockTakenError(
                 _holder_from_verdict(verdict),
                 "wait until it has ended; if its workstation is gone, the lock ends by itself in"
                 f" {verdict['left_s']} s",
