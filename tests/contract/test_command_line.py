@@ -272,6 +272,7 @@ SHOWN_BY = {
     "b2ct/media/": MEDIA_COMMANDS,
     "b2ct/new/": "new",
     "b2ct/maintain/backups/dumps.py": "restore, database restore",
+    "b2ct/commands/_discover": "discover",
     "b2ct/support_bundle/": "support-bundle",
     "b2ct/downloads/add.py": "base add",
     "b2ct/downloads/netboot.py": "base fetch",

@@ -111,7 +111,7 @@ def install_copy(home: Path, version: str) -> None:
 
 def assert_commands_work(home: Path) -> None:
     b2ct = ("-c", "from b2ct.cli import main; main()")
-    code, output = run(home, *b2ct, "deploy", "site", "--stage", "precheck", "--limit", "cache1")
+    code, output = run(home, *b2ct, "deploy", "site", "cache1", "--stage", "precheck")
     assert code == 0 and "precheck: done in " in output, output
     code, output = run(home, *b2ct, "verify", "site", "cache1", "--only", "own")
     assert code == 0, output

@@ -36,6 +36,7 @@ TESTED_OPTIONS = {
             ANSIBLE_GATHERING ANSIBLE_PIPELINING ANSIBLE_INJECT_FACT_VARS
             ANSIBLE_VAULT_IDENTITY_LIST ANSIBLE_VAULT_PASSWORD_FILE
             ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED""",
+        "contract/test_direction.py::test_commands_ignore_a_copy": "ANSIBLE_COLLECTIONS_PATH",
         "unit/remote/test_logins.py::test_ansible_uses_only": "ANSIBLE_SSH_EXTRA_ARGS",
         "unit/remote/test_logins.py::test_ansible_gets_sudo_password": """
             --become-password-file ANSIBLE_CALLBACKS_ENABLED""",

@@ -10,6 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 OTHER_SOURCES = {
     "iso_builder": "iso_builder",
     "kickstart_templates": "kickstart_templates",
+    "node": "plugins/module_utils/node",
     "plugins": "plugins",
     "rigs": "tests",
     "roles": "roles",

@@ -1,9 +1,4 @@
 ---
-- name: Refuse retired variables
-  ansible.builtin.fail:
-    msg: "{{ query('b2ct.cloud.retired_variables') }}"
-  when: query('b2ct.cloud.retired_variables') | length > 0
-
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
 

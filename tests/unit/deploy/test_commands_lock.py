@@ -66,7 +66,7 @@ LOCK_FREE_BY_REASON = {
         new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
         base verify, image build, image import, image list, image publish, image revoke,
         iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
-        backups, discover, vault create, vault edit, vault encrypt, vault rekey, vault view,
+        discover, vault create, vault edit, vault encrypt, vault rekey, vault view,
         backup list, vpn handover, workers send-image
     """,
 }

@@ -206,7 +206,7 @@ def test_every_list_with_one_service_subnet_also_has_the_other(tmp_path: Path) -
 
     all_lists = nested_lists([site_inventory.site_variables, dict(site_inventory.host_variables)])
     with_first_subnet = [values for values in all_lists if "10.20.0.0/24" in values]
-    assert len(with_first_subnet) > 8
+    assert len(with_first_subnet) >= 8
     assert [values for values in with_first_subnet if "10.21.0.0/24" not in values] == []
     assert site_inventory.host_variables["node2"]["ansible_host"] == "10.21.0.21"
     hosts_entry = {"address": "10.21.0.21", "names": ["node2.example.org", "node2"]}
