@@ -23,7 +23,7 @@ from xml.etree.ElementTree import fromstring
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from b2ct.shared.node.programs import usage  # noqa: E402
+from b2ct.shared.node.programs import usage  # noqa: E402 - it needs the path above
 from benchmarks.measure import Case, measure, table  # noqa: E402
 from tests.support.doubles.oned.year import END, ScriptedOned, random_year_of_vms  # noqa: E402
 

@@ -141,7 +141,11 @@ class StageRunner:
 
     def _exclude_failed_hosts(self, failures: list[Failure]) -> list[Failure]:
         """Exclude the optional hosts that failed, unless none is left; return their failures."""
-        tolerated = [one for one in failures if one.is_host_only and one.host in self.optional]
+        tolerated = [
+            failure
+            for failure in failures
+            if failure.is_host_only and failure.host in self.optional
+        ]
         excluded = self.excluded | {failure.host for failure in tolerated}
         if excluded.issuperset(self.hosts):
             return []

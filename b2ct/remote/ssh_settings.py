@@ -69,7 +69,7 @@ class SshSettings:
         self._config = constants.config
         self._variables = variables
 
-    def __call__(self, name: str) -> Any:  # noqa: ANN401
+    def __call__(self, name: str) -> Any:  # noqa: ANN401 - any value of Ansible
         """Return a setting as Ansible resolves it from variables, environment and ansible.cfg."""
         return self._config.get_config_value(
             name, plugin_type="connection", plugin_name="ssh", variables=self._variables

@@ -54,7 +54,7 @@ class HostVariables:
         }
 
 
-def expand_variables(loader: Any, inventory_vars: Mapping[str, Any], prefix: str) -> HostVariables:  # noqa: ANN401
+def expand_variables(loader: Any, inventory_vars: Mapping[str, Any], prefix: str) -> HostVariables:  # noqa: ANN401 - Ansible has no types
     """Expand a host's variables that start with ``prefix``, with Ansible's data ``loader``.
 
     The variables are the role defaults, overridden by the inventory. The secrets are also hidden
@@ -97,7 +97,7 @@ def _is_secret(name: str) -> bool:
     return name.startswith("vault_") or name in _SECRET_NAMES
 
 
-def _expand_value(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+def _expand_value(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401 - Ansible has no types
     """Expand the templates in a variable's value, or return ``UNKNOWN`` if that fails.
 
     It fails if a template needs facts or a locked vault. Plain data, and the ``references`` to
@@ -118,7 +118,7 @@ class _NeedsAnsibleError(Exception):
     """A value contains a template, an encrypted string, or a type that JSON lacks."""
 
 
-def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+def _expand_without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401 - Ansible has no types
     """Return a copy of a value as plain Python data, without using Ansible's templating.
 
     ``references`` maps the templates that stand for long values shared by many hosts to those

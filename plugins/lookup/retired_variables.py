@@ -37,6 +37,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils import retired
 class LookupModule(LookupBase):
     """Searches the task's variables for retired names."""
 
-    def run(self, terms: list[str], variables: Any = None, **_: Any) -> list[str]:  # noqa: ANN401
+    def run(self, terms: list[str], variables: Any = None, **_: Any) -> list[str]:  # noqa: ANN401 - Ansible has no types
         """Return a message with a remedy for each retired variable that is set."""
         return ["; ".join(retired.refusal(name)) for name in retired.VARIABLES if name in variables]

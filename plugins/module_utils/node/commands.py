@@ -4,7 +4,7 @@ import subprocess
 from typing import Any, Sequence
 
 
-def capture(argv: Sequence[str], **options: Any) -> "subprocess.CompletedProcess[str]":  # noqa: ANN401
+def capture(argv: Sequence[str], **options: Any) -> "subprocess.CompletedProcess[str]":  # noqa: ANN401 - the options have many types
     """Run a program, and return its exit code and output, also if it fails.
 
     :param options: further arguments of ``subprocess.run``, such as ``input`` or ``timeout``.
