@@ -6,6 +6,8 @@ removed by the next run that writes to the same target.
 
 A symbolic link is kept, and its target replaced. Pipes, terminals and ``/dev/null`` cannot be
 replaced: the finished content is written to them.
+
+``tempfile`` and ``os.replace`` alone would leave killed runs' large files, and replace devices.
 """
 
 from __future__ import annotations

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
@@ -17,6 +16,7 @@ from b2ct.discover.size import MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT, require_
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load.site import read_bytes
 from b2ct.shared.node.user_text import printable
+from b2ct.text.decoding import decode_text
 
 _LIST_SUFFIXES: Final = (
     ".csv",
@@ -33,13 +33,6 @@ _MAX_TEXT_BYTES: Final = 1 << 20
 _ZIP_MAGIC: Final = b"PK\x03\x04"
 #: The container format of .xls files, and of every password-protected workbook.
 _COMPOUND_FILE_MAGIC: Final = b"\xd0\xcf\x11\xe0"
-#: UTF-32 must come first, because its BOM starts with that of UTF-16.
-_BOM_ENCODINGS: Final = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _SEPARATORS: Final = ",;\t|"
 _RESAVE_HINT: Final = "open it in your spreadsheet program and save it as CSV or .xlsx"
 
@@ -113,25 +106,9 @@ def read_sheet(source: Path, sheet: str | None = None) -> Sheet:
 
 
 def _decode_text(content: bytes, file: str) -> str:
-    """Decode a text file in whatever encoding it has, and normalise its line endings.
-
-    Without a BOM, many zero bytes mean UTF-16. Anything else is tried as UTF-8 first.
-    """
-    encoding = next(
-        (bom_encoding for bom, bom_encoding in _BOM_ENCODINGS if content.startswith(bom)), None
-    )
-    if encoding is None and content.count(0) > len(content) / 3:
-        encoding = "utf-16-le" if content[0] else "utf-16-be"
-    try:
-        text = content.decode(encoding or "utf-8")
-    except UnicodeDecodeError:
-        if encoding:
-            raise B2ctError(f"{file} is damaged {encoding.upper()} text", _RESAVE_HINT) from None
-        # Assume Excel's Western code page. Names and addresses are ASCII, so the same in all of
-        # them.
-        text = content.removeprefix(codecs.BOM_UTF8).decode("cp1252", "replace")
+    """Decode a text file, and normalise its line endings."""
     # Ctrl-Z ends the files of DOS programs.
-    text = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff").rstrip("\x1a"))
+    text = re.sub(r"\r\n?", "\n", decode_text(content).lstrip("\ufeff").rstrip("\x1a"))
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
         raise ProblemsError(
@@ -179,12 +156,13 @@ def _detect_separator(lines: list[str]) -> str:
     """Return the separator that isolates the most MAC addresses.
 
     Lines without a MAC address are ignored, because titles and notes may contain other separators.
+    ``csv.Sniffer`` fails on such a title line, and splits at decimal commas.
     """
     sample_lines = [line for line in lines if has_mac(line)] or lines
 
     def score(separator: str) -> tuple[int, int]:
         """Return (MAC address cells, all cells) that this separator gives, as counts."""
-        cells = [cell.strip(' "') for line in sample_lines for cell in line.split(separator)]
+        cells = [cell.strip(' "') for cell in separator.join(sample_lines).split(separator)]
         return sum(is_mac(clean_cell(cell)) for cell in cells), len(cells)
 
     def is_in_half_of_lines(separator: str) -> bool:
@@ -202,12 +180,9 @@ def _has_swallowed_rows(cell: str, separator: str) -> bool:
     The CSV parser then reads on to the next quote, so a later line of the cell has a MAC address as
     one of its fields.
     """
-    continuation_lines = [
-        line.split(separator) for line in cell.split("\n")[1:] if separator in line
-    ]
-    return separator != " " and any(
-        is_mac(part.strip()) for parts in continuation_lines for part in parts
-    )
+    continuation_lines = [line for line in cell.split("\n")[1:] if separator in line]
+    fields = separator.join(continuation_lines).split(separator)
+    return separator != " " and any(is_mac(field.strip()) for field in fields)
 
 
 def _read_workbook(content: bytes, source: Path) -> dict[str, tuple[bool, tuple[Row, ...]]]:

@@ -3,6 +3,9 @@
 A redirect from https to http is refused. Plain http is allowed where the admin or the catalogue
 names it (a mirror inside the site), because a download is verified by its SHA256 and the
 distribution's signature, not by the connection.
+
+Retries and redirects are handled here, because ``urllib3.Retry`` does not resume a body that breaks
+off, and requests follows a redirect from https to http.
 """
 
 from __future__ import annotations

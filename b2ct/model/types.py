@@ -92,7 +92,7 @@ def parse_size(value: Any, minimum: int = 1 << 20) -> int:  # noqa: ANN401 - raw
     """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal.
 
     A number without a unit counts as bytes, but is refused below 1 MiB, where the unit was probably
-    forgotten.
+    forgotten. pydantic's ``ByteSize`` reads ``40G`` as decimal, which would shrink existing sites.
     """
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")

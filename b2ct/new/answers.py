@@ -29,7 +29,7 @@ from b2ct.new.addresses import (
     require_address_plan,
     vm_range_problem,
 )
-from b2ct.new.defaults import WorkstationDefaults, read_text
+from b2ct.new.defaults import WorkstationDefaults
 from b2ct.new.disk import MIRROR, ONLY_DISK, check_system_disk, has_space_for_cache
 from b2ct.new.field import (
     NONE,
@@ -45,6 +45,7 @@ from b2ct.new.field import (
 )
 from b2ct.new.nics import NIC_FIELDS, Uplink, check_nic, taken_nic_problem, uplink
 from b2ct.new.san import HAS_SAN, SAN_FIELDS, NewSan, new_san
+from b2ct.text.decoding import decode_text
 from b2ct.text.suggest import did_you_mean
 
 _MIN_ADDRESSES: Final = 16
@@ -129,7 +130,7 @@ def _check_ssh_key(text: str) -> str:
     """
     if "AAAA" not in text and ("/" in text or text.endswith(".pub") or Path(text[:255]).is_file()):
         try:
-            text = read_text(Path(text).expanduser())
+            text = decode_text(Path(text).expanduser().read_bytes())
         except (OSError, RuntimeError) as error:
             reason = getattr(error, "strerror", None) or error
             raise ValueError(f"cannot read {text}: {reason}; give an id_*.pub file") from None

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from b2ct.check.nodes.general import keyboards, locales
 from b2ct.model.types import LOGIN
+from b2ct.text.decoding import decode_text
 
 _ZONEINFO_FOLDER = "zoneinfo/"
 
@@ -46,16 +47,10 @@ def read_defaults(home: Path, etc: Path = Path("/etc")) -> WorkstationDefaults:
     )
 
 
-def read_text(path: Path) -> str:
-    """Return the text of a file, even if Windows saved it with a BOM or as UTF-16."""
-    raw = path.read_bytes()
-    return raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
-
-
 def _read_lines(path: Path) -> list[str]:
     """Return the lines of a file, or none if it cannot be read."""
     try:
-        return read_text(path).splitlines()
+        return decode_text(path.read_bytes()).splitlines()
     except OSError:
         return []
 

@@ -22,6 +22,7 @@ from b2ct.model import (
 )
 from b2ct.model.resolved import vlan_name
 from b2ct.show.clusters import Table, cluster_tables
+from b2ct.text.console import human_size
 
 #: The order of the networks from left to right.
 
@@ -250,17 +251,9 @@ def _attachment(node: ResolvedNode, link: Link) -> NetworkAttachment:
     return NetworkAttachment(link.network_name, interface, tuple(addresses))
 
 
-def _format_drive_size(size: int) -> str:
-    """Return a drive's size in decimal units, as on its label, if that is a whole number."""
-    for unit, name in ((10**12, "TB"), (10**9, "GB")):
-        if size % unit == 0:
-            return f"{size // unit} {name}"
-    return format_size(size)
-
-
 def _describe_disk(disk: Disk) -> str:
     """Describe a disk or RAID for display: how it is selected, and its size."""
-    size = f", {_format_drive_size(disk.size)}" if disk.size else ""
+    size = f", {human_size(disk.size)}" if disk.size else ""
     if disk.raid is None:
         return _describe_drive(disk) + size
     drives = " + ".join(map(_describe_drive, disk.members))
@@ -297,12 +290,11 @@ def _describe_size_range(rule: DiskRule) -> str:
     min_size = rule.min_size
     max_size = rule.max_size
     if min_size and max_size:
-        return f" of {_format_drive_size(min_size)} to {_format_drive_size(max_size)}"
-    if min_size or max_size:
-        return (
-            f" of {_format_drive_size(min_size or max_size or 0)} or"
-            f" {'more' if min_size else 'less'}"
-        )
+        return f" of {human_size(min_size)} to {human_size(max_size)}"
+    if min_size:
+        return f" of {human_size(min_size)} or more"
+    if max_size:
+        return f" of {human_size(max_size)} or less"
     return ""
 
 

@@ -65,11 +65,9 @@ def _replace_with_ascii(error: UnicodeError) -> tuple[str | bytes, int]:
 
 def human_size(count: float) -> str:
     """Format a number of bytes in decimal units: ``790 MB``, ``1.4 GB``."""
-    for unit in ("B", "kB", "MB", "GB"):
-        if count < 1000:
-            return f"{count:.0f} {unit}" if count >= 10 or unit == "B" else f"{count:.1f} {unit}"
-        count /= 1000
-    return f"{count:.1f} TB"
+    from pydantic import ByteSize  # slow to import
+
+    return ByteSize(count).human_readable(decimal=True, separator=" ").replace(".0 ", " ")
 
 
 def human_time(seconds: float) -> str:

@@ -1,4 +1,7 @@
-"""List an untrusted, possibly compressed tar archive in limited time and memory."""
+"""List an untrusted, possibly compressed tar archive in limited time and memory.
+
+``tarfile`` alone has no such limits: it reads headers of any size, and fills sparse files.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""GNU tar streams: read an archive from a node, and split an archive into its members."""
+"""GNU tar streams: read an archive from a node, and split an archive into its members.
+
+``tarfile`` cannot do the splitting: it fills the holes of sparse files.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,7 @@ from pydantic import AfterValidator, Field, ValidationInfo
 
 from b2ct.errors import B2ctError
 from b2ct.model.types import Model, matching
+from b2ct.text.decoding import decode_text
 
 _MAX_SCRIPT_BYTES: Final = 256 << 10
 #: Matches signs that a script contains a secret, or expects b2ct to fill one in.
@@ -75,11 +76,8 @@ def read_script(file: Path) -> bytes:
     with the install medium can read it.
     """
     raw = read_site_file(file, _MAX_SCRIPT_BYTES)
-    if raw.startswith((b"\xff\xfe", b"\xfe\xff")):
-        try:
-            raw = raw.decode("utf-16").encode()
-        except UnicodeError:
-            raise B2ctError(f"{file} is damaged UTF-16 text", "save it as UTF-8") from None
+    if b"\0" in raw:  # UTF-16; a script in any 8-bit encoding keeps its bytes
+        raw = decode_text(raw).encode()
     script = raw.removeprefix(b"\xef\xbb\xbf").replace(b"\r\n", b"\n")
     if b"\0" in script or b"\r" in script.partition(b"\n")[0]:
         raise B2ctError(f"{file} is not a text with lines", "save it as UTF-8")

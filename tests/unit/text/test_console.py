@@ -45,9 +45,9 @@ def test_log_gets_a_progress_line_every_ten_percent(clock: FakeClock) -> None:
     simulate_copy(ProgressPrinter(stream=log), clock)
     lines = log.getvalue().splitlines()
     assert len(lines) == 10
-    assert lines[0] == "copying: 16 % of 100 MB, 8.0 MB/s, 10 s left"
-    assert lines[4] == "copying: 50 % of 100 MB, 8.0 MB/s, 6 s left"
-    assert lines[-1] == "copying: 100 % of 100 MB, 8.0 MB/s"
+    assert lines[0] == "copying: 16 % of 100 MB, 8 MB/s, 10 s left"
+    assert lines[4] == "copying: 50 % of 100 MB, 8 MB/s, 6 s left"
+    assert lines[-1] == "copying: 100 % of 100 MB, 8 MB/s"
 
 
 def test_progress_shows_custom_unit_in_total_and_rate(clock: FakeClock) -> None:
@@ -97,7 +97,7 @@ def test_terminal_progress_rewrites_one_line_per_task(clock: FakeClock) -> None:
     updates = copy_line.split("\r")[1:]
     assert 30 < len(updates) < 60
     assert {len(text) for text in updates} == {79}
-    assert updates[-1].rstrip() == "copying: 100 % of 100 MB, 8.0 MB/s"
+    assert updates[-1].rstrip() == "copying: 100 % of 100 MB, 8 MB/s"
     assert check_line.strip() == "checking: 5 B"
 
 
@@ -116,7 +116,7 @@ def test_json_progress_emits_about_one_event_per_second(clock: FakeClock) -> Non
 
 @pytest.mark.parametrize(
     ("count", "text"),
-    [(0, "0 B"), (999, "999 B"), (1500, "1.5 kB"), (790_000_000, "790 MB"), (13.4e12, "13.4 TB")],
+    [(0, "0 B"), (999, "999 B"), (1500, "1.5 KB"), (790_000_000, "790 MB"), (13.4e12, "13.4 TB")],
 )
 def test_human_size_uses_decimal_units(count: float, text: str) -> None:
     assert human_size(count) == text

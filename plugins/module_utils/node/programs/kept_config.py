@@ -19,6 +19,8 @@ import uuid
 from pathlib import Path
 from typing import Any
 
+from ..atomic import replace_file
+
 FOLDER = Path("/run/b2ct-kept-config")
 #: Written last, so a copy without it is incomplete.
 _RECORD = "record.json"
@@ -41,9 +43,7 @@ def _read_record(unit: str) -> "dict[str, Any]":
 
 
 def _write_record(unit: str, **fields: object) -> None:
-    draft = FOLDER / unit / f"{_RECORD}.new"
-    draft.write_text(json.dumps(fields))
-    draft.rename(draft.with_name(_RECORD))
+    replace_file(FOLDER / unit / _RECORD, json.dumps(fields), 0o600)
 
 
 def _copy_files(unit: str, files: "list[str]") -> None:
