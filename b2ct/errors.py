@@ -6,7 +6,7 @@ Libraries raise; only :mod:`b2ct.cli` turns an error into a message and exit cod
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 class B2ctError(Exception):
@@ -40,6 +40,8 @@ class Problem:
     line: int
     message: str
     hint: str = ""
+    #: Whether the text quotes values of the file, which may be secrets; None if that is not known.
+    quotes_values: bool | None = field(default=None, compare=False, repr=False)
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file

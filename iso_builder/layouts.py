@@ -41,8 +41,9 @@ _NON_ISO_MAGICS = (
     (b"<!DOCTYPE", "a web page: the download did not give the ISO"),
     (b"<html", "a web page: the download did not give the ISO"),
 )
+_DEBIAN_INSTALLER = "Debian's installer"
 _OTHER_SYSTEM_MARKERS = (
-    (("/install.amd", "/install.a64", "/install.386", "/.disk/cd_type"), "Debian's installer"),
+    (("/install.amd", "/install.a64", "/install.386", "/.disk/cd_type"), _DEBIAN_INSTALLER),
     (("/casper",), "an Ubuntu medium"),
     (("/sources/boot.wim", "/sources/install.wim", "/bootmgr"), "a Windows medium"),
     (("/boot/x86_64/loader",), "a SUSE medium"),
@@ -201,7 +202,7 @@ def _other_system(volume: Volume) -> str:
 def _layout_error(image: Image, volume: Volume, reason: str) -> MediaError:
     """Return the MediaError for an ISO without a known layout; name its system if detected."""
     other_system = _other_system(volume)
-    if other_system == "Debian's installer":
+    if other_system == _DEBIAN_INSTALLER:
         return MediaError(
             f"{image.path} is {other_system}, which is not remastered",
             "USB keys and ISOs for Debian need no ISO of Debian: leave out --base",

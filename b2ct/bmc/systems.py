@@ -52,9 +52,10 @@ def probe_system(connection: Connection) -> ProbedSystem:
     """
     try:
         result = NodeBackend(connection, None, ANSWER_S).run(_PROBE_SCRIPT)
-    except (NotReachableError, CommandTimeoutError) as error:
-        reason = str(error).partition(" to: ")[0]
-        return ProbedSystem(ssh_error=reason or "no answer")
+    except NotReachableError as error:
+        return ProbedSystem(ssh_error=str(error) or "no answer")
+    except CommandTimeoutError:
+        return ProbedSystem(ssh_error=f"no answer within {ANSWER_S:.0f} s")
     outputs = parse_sections(result.stdout)
     if "end" not in outputs or not outputs.get("programs"):
         last_line = result.stderr.strip().rpartition("\n")[2]

@@ -63,6 +63,8 @@ class Report:
         self._broken_prefixes = {path[:end] for path in broken for end in range(len(path) + 1)}
         self._problems: list[Problem] = []
         self._notes: list[Note] = []
+        #: The dotted paths that have a problem or a note.
+        self.reported_paths: set[str] = set()
 
     @property
     def folder(self) -> Path:
@@ -87,17 +89,13 @@ class Report:
         The problem is dropped if the model refused the value at ``path`` or at a ``depends_on``
         path.
         """
-        if not self._depends_on_broken(path, depends_on):
-            text = f"{dotted(path)}: {message}"
-            self._problems.append(Problem(self._file, self.line(path), text, hint))
+        self._add(Problem, path, message, hint, depends_on)
 
     def note(
         self, path: YamlPath, message: str, hint: str = "", *, depends_on: Iterable[YamlPath] = ()
     ) -> None:
         """Add advice about the setting at ``path``; the site file is still accepted."""
-        if not self._depends_on_broken(path, depends_on):
-            text = f"{dotted(path)}: {message}"
-            self._notes.append(Note(self._file, self.line(path), text, hint))
+        self._add(Note, path, message, hint, depends_on)
 
     def fault(
         self, path: YamlPath, message: str, hint: str = "", *, depends_on: Iterable[YamlPath] = ()
@@ -107,9 +105,7 @@ class Report:
         Other commands still load the site file, because a fault is stored with the notes. It is
         dropped if the model refused the value at ``path`` or at a ``depends_on`` path.
         """
-        if not self._depends_on_broken(path, depends_on):
-            text = f"{dotted(path)}: {message}"
-            self._notes.append(Fault(self._file, self.line(path), text, hint))
+        self._add(Fault, path, message, hint, depends_on)
 
     def risk(
         self,
@@ -121,12 +117,26 @@ class Report:
         depends_on: Iterable[YamlPath] = (),
     ) -> None:
         """Refuse to deploy an unsafe choice, unless ``site.accepted_risks`` has its name."""
-        if self._depends_on_broken(path, (*depends_on, ("site", "accepted_risks"))):
-            return
         if risk not in self.site.site.accepted_risks:
-            text = f"{dotted(path)}: {message}"
             remedy = f"{hint}; or add {risk} to site.accepted_risks"
-            self._notes.append(Hazard(self._file, self.line(path), text, remedy))
+            self._add(Hazard, path, message, remedy, (*depends_on, ("site", "accepted_risks")))
+
+    def _add(
+        self,
+        kind: type[Problem],
+        path: YamlPath,
+        message: str,
+        hint: str,
+        depends_on: Iterable[YamlPath],
+    ) -> None:
+        if self._depends_on_broken(path, depends_on):
+            return
+        self.reported_paths.add(dotted(path))
+        finding = kind(self._file, self.line(path), f"{dotted(path)}: {message}", hint)
+        if isinstance(finding, Note):
+            self._notes.append(finding)
+        else:
+            self._problems.append(finding)
 
     def line(self, path: YamlPath) -> int:
         """Return the line of a path, for messages about another path."""

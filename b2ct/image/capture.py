@@ -23,7 +23,7 @@ from b2ct.image.store import TARBALL_FILE, Image, Manifest, add_to_store, images
 from b2ct.model import Family, Release, ResolvedNode, Site
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.render import choose_nodes
-from b2ct.shared.node.ssh_errors import diagnose
+from b2ct.shared.node.ssh_errors import explain
 from b2ct.system.process import tied
 from b2ct.text import debug
 from iso_builder.progress import Progress
@@ -219,9 +219,9 @@ def _capture_error(node: ResolvedNode, exit_code: int, stderr_lines: list[str]) 
     """Return the error for a failed capture, from ssh's exit code and stderr."""
     if exit_code == 255:  # ssh itself failed, see connection.py
         errors = "\n".join(stderr_lines) or "the connection was lost"
-        reason, remedy = diagnose(errors, f"ssh {node.address}")
-        message = f"no image was captured from {node.name}: {reason}"
-        return B2ctError(message, remedy or "try it again")
+        failure = explain(errors, f"ssh {node.address}")
+        message = f"no image was captured from {node.name}: {failure.reason}"
+        return B2ctError(message, failure.remedy or "try it again")
     error_lines = [
         line for line in stderr_lines if line.startswith(("b2ct: ", "Error: ", "sudo: "))
     ]

@@ -50,7 +50,6 @@ _TEXT_TAGS: Final = frozenset({"!", f"{_CORE_TAG_PREFIX}str"})
 _KEY_WITHOUT_SPACE: Final = re.compile(r"(?![\da-fA-F]{1,4}:[\da-fA-F:]+$)[^\W\d][\w.-]*:(?!//).")
 #: What follows the first part of a key such as ``cn=a,ou=b,dc=org:``.
 _REST_OF_DN: Final = re.compile(r"(?: *,[^,:{}=]+=[^,:{}]*)+:")
-COMMA_IN_KEY: Final = "between { and } a comma ends the key"
 TagReader = Callable[[str], str]
 
 
@@ -202,8 +201,10 @@ class _DocumentBuilder:
         self.root: Any = None
         self.document_count = 0
 
-    def add_problem(self, line: int, message: str, hint: str = "") -> Problem:
-        problem = Problem(self.file, line, message, hint)
+    def add_problem(
+        self, line: int, message: str, hint: str = "", *, quotes_values: bool | None = None
+    ) -> Problem:
+        problem = Problem(self.file, line, message, hint, quotes_values)
         self.problems.append(problem)
         return problem
 
@@ -244,7 +245,7 @@ class _DocumentBuilder:
             if colon and value_text:
                 if not value_text.startswith(" "):  # else a non-breaking space, reported already
                     message = f"a space is missing after the colon of {name!r}"
-                    self.add_problem(line, message, f"write '{name}: …'")
+                    self.add_problem(line, message, f"write '{name}: …'", quotes_values=True)
                 frame.key, text = name, value_text.strip()
         if is_plain:
             value = self.scalars.plain(text)
@@ -299,7 +300,8 @@ class _DocumentBuilder:
         else:
             short_tag = tag.removeprefix(_CORE_TAG_PREFIX)
             hint = "write the plain value, in quotes if it begins with !"
-            self.add_problem(line, f"the tag {short_tag!r} is not supported here", hint)
+            message = f"the tag {short_tag!r} is not supported here"
+            self.add_problem(line, message, hint, quotes_values=True)
 
     def on_container_start(self, event: MappingStartEvent | SequenceStartEvent) -> None:
         """Open a new mapping or list, unless it is nested too deeply."""
@@ -366,7 +368,7 @@ class _DocumentBuilder:
     def _set_key(self, frame: _OpenContainer, key: str, line: int, *, merge: bool = False) -> None:
         """Set the key under which a mapping's next value goes; report non-breaking spaces."""
         if INVISIBLE_SPACE.search(key):
-            self.add_problem(line, *INVISIBLE_SPACE_PROBLEM)
+            self.add_problem(line, *INVISIBLE_SPACE_PROBLEM, quotes_values=False)
             key = INVISIBLE_SPACE.sub(" ", key).strip()
         frame.key = key
         frame.key_line = line
@@ -404,7 +406,9 @@ class _DocumentBuilder:
             if frame.key_parts:
                 key = ",".join([*frame.key_parts, key])
                 frame.key_parts = []
-                self.add_problem(frame.key_line, COMMA_IN_KEY, f'put the key in quotes: "{key}"')
+                message = "between { and } a comma ends the key"
+                hint = f'put the key in quotes: "{key}"'
+                self.add_problem(frame.key_line, message, hint, quotes_values=True)
             if frame.is_merge_key:
                 self._queue_merge(frame, value, line)
                 return

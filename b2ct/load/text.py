@@ -84,8 +84,6 @@ _COMMON_MISTAKES: Final = (
         INVISIBLE_SPACE_PROBLEM,
     ),
 )
-#: These messages quote nothing from the file, so they cannot leak a secret.
-COMMON_MESSAGES: Final = frozenset(message for _, (message, _) in _COMMON_MISTAKES)
 
 
 #: Deeper nesting of [ and { is a mistake.
@@ -103,7 +101,9 @@ def syntax_problems(error: yaml.YAMLError, text: str, file: str) -> list[Problem
     for pattern, message_and_hint in _COMMON_MISTAKES:
         lines = [text.count("\n", 0, match.start()) + 1 for match in pattern.finditer(text)]
         if lines:
-            return [Problem(file, line, *message_and_hint) for line in lines[:20]]
+            return [
+                Problem(file, line, *message_and_hint, quotes_values=False) for line in lines[:20]
+            ]
     context = getattr(error, "context", None)
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     line = mark.line + 1 if mark is not None else 0

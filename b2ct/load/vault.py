@@ -30,7 +30,7 @@ from b2ct.inventory.secrets import (
     check_required_secret,
     check_secret,
 )
-from b2ct.load.document import COMMA_IN_KEY, Document, parse
+from b2ct.load.document import Document, parse
 from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, HASH_PREFIX, grub_pbkdf2, sha512_crypt
 from b2ct.load.text import decode
 from b2ct.load.typed import refuse_newer_format
@@ -44,8 +44,6 @@ from b2ct.text.suggest import did_you_mean, edit_distance, nearest, quoted
 VAULT_FILE: Final = "vault.yml"
 #: The header of a file that is encrypted as a whole.
 VAULT_HEADER: Final = b"$ANSIBLE_VAULT;"
-#: The beginnings of the parser's messages that quote a value.
-_VALUE_QUOTING_MESSAGES: Final = ("the tag ", "a space is missing", COMMA_IN_KEY)
 #: A vault value shorter than this may occur in a script by chance.
 _MIN_LEAK_LENGTH: Final = 6
 
@@ -335,11 +333,7 @@ def _redact_problems(document: Document) -> Document:
     inside braces is reported in the same way.
     """
     data = document.data if isinstance(document.data, dict) else {}
-    redacted_lines = [
-        problem.line
-        for problem in document.problems
-        if problem.message.startswith(_VALUE_QUOTING_MESSAGES)
-    ]
+    redacted_lines = [problem.line for problem in document.problems if problem.quotes_values]
     problems = [problem for problem in document.problems if problem.line not in redacted_lines]
     redacted_lines += [
         document.line((name,)) for name in SECRET_RULES if document.after_commas(data.get(name))

@@ -11,7 +11,7 @@ import yaml
 from b2ct.errors import NewerFormatError, Problem, ProblemsError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load.document import parse
-from b2ct.load.text import COMMON_MESSAGES, LINE_END, decode
+from b2ct.load.text import LINE_END, decode
 from b2ct.load.typed import refuse_newer_format
 
 #: Names the format of the file. It is no secret, so it does not begin with ``vault_``.
@@ -70,7 +70,7 @@ def redacted_syntax_problem(file: str, line: int) -> Problem:
 
 def _without_secrets(problem: Problem) -> Problem:
     """Return a parser problem, keeping its message only if that cannot quote a secret."""
-    if problem.message not in COMMON_MESSAGES:
+    if problem.quotes_values is not False:
         return redacted_syntax_problem(problem.file, problem.line)
     return Problem(
         problem.file,

@@ -62,6 +62,8 @@ class RunningSite:
     not_ignored: set[tuple[str, str]] = field(default_factory=set)
     #: The jobs of the operation.
     jobs: list[Job] = field(default_factory=list)
+    #: The notes that came from checks, by the check's node and title.
+    check_notes: dict[tuple[str, str], list[str]] = field(default_factory=dict)
 
     @property
     def site(self) -> Site:
@@ -194,13 +196,17 @@ class RunningSite:
         areas = self._areas
         report = self._verify(nodes, (areas[name] for name in areas if name not in _SKIPPED_AREAS))
         # Steps repeat their checks, so drop the notes from earlier runs of the same checks.
-        outdated_prefixes = tuple(f"{check.host}: {check.title}: " for check in report.checks)
-        self.notes[:] = [note for note in self.notes if not note.startswith(outdated_prefixes)]
+        for check in report.checks:
+            for note in self.check_notes.pop((check.host, check.title), ()):
+                if note in self.notes:
+                    self.notes.remove(note)
         failed = []
         for check in report.failed:
             ignored = () if (check.host, check.ident) in self.not_ignored else self.ignored
             if excuse := excuse_in_step(check, areas.get(check.area), ignored, needs):
-                self.notes.append(f"{check.host}: {check.summary} ({excuse})")
+                note = f"{check.host}: {check.summary} ({excuse})"
+                self.notes.append(note)
+                self.check_notes.setdefault((check.host, check.title), []).append(note)
             else:
                 failed.append(check)
         problems = [f"{check.host}: {check.summary}" for check in failed]

@@ -26,7 +26,7 @@ from testinfra.backend.base import BaseBackend, CommandResult
 
 from b2ct.remote.sudo import sudo, sudo_reader, sudo_refusal
 from b2ct.shared.node import packing
-from b2ct.shared.node.ssh_errors import HINT, explain
+from b2ct.shared.node.ssh_errors import LoginFailure, explain
 from b2ct.system.workstation import socket_parent_dir
 from b2ct.text import debug
 
@@ -59,6 +59,10 @@ class Connection:
 
 class NotReachableError(Exception):
     """The host does not answer, or refuses the login. A refusal's message ends with a hint."""
+
+    def __init__(self, failure: str) -> None:
+        super().__init__(failure)
+        self.failure = LoginFailure.of(failure)
 
 
 class CommandTimeoutError(Exception):
@@ -107,12 +111,14 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         except subprocess.TimeoutExpired:
             raise self._timeout_error(command_line) from None
         except FileNotFoundError:
-            raise NotReachableError(f"{argv[0]} is not installed{HINT}install it") from None
+            raise NotReachableError(
+                LoginFailure(f"{argv[0]} is not installed", "install it")
+            ) from None
         stderr = debug.log_oned_calls(self.hostname, process.stderr.decode(errors="replace"))
         if not self._connection.local and process.returncode == _SSH_FAILED:
             raise NotReachableError(explain(stderr, self._connection.manual_ssh_command))
         if refusal := sudo_refusal(stderr):
-            raise NotReachableError(HINT.join(refusal))
+            raise NotReachableError(LoginFailure(*refusal))
         return self.result(
             process.returncode,
             command_line.encode(),

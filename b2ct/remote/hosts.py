@@ -67,7 +67,7 @@ class RemoteHosts:
         try:
             result = backend.run(command, *args, feed=feed)
         except NotReachableError as error:
-            return _unreachable_result(name, str(error) or "no answer")
+            return _unreachable_result(name, error.failure or "no answer")
         except CommandTimeoutError:
             return _unreachable_result(name, f"no answer within {timeout_s:.0f} s")
         CONTACT_ERRORS[name] = ""

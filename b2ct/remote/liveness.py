@@ -16,7 +16,7 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
-from b2ct.shared.node.ssh_errors import AT_JUMP_HOST, HINT
+from b2ct.shared.node.ssh_errors import LoginFailure
 
 FENCE_PROGRAM: Final = "/usr/local/sbin/b2ct-fence"
 #: b2ct-fence gives each agent a minute and a half.
@@ -49,8 +49,9 @@ def liveness_of(result: CommandResult) -> Liveness:
     Even a refused login is such proof. An error from a jump host or from a local port forwarder is
     not.
     """
-    reason = result.error.partition(HINT)[0]
-    if _PORT_FORWARDER_ERROR.search(reason) or reason.startswith(AT_JUMP_HOST):
+    failure = LoginFailure.of(result.error)
+    reason = failure.reason
+    if _PORT_FORWARDER_ERROR.search(reason) or failure.at_jump_host:
         return Liveness.UNKNOWN
     return Liveness.ALIVE if not reason or _ERRORS_OF_LIVE_NODE.search(reason) else Liveness.UNKNOWN
 
@@ -127,9 +128,9 @@ def fence(hosts: RemoteHosts, control: str, names: Iterable[str]) -> dict[str, s
 
 def unreachable_error(hosts: RemoteHosts, name: str, error: str) -> B2ctError:
     """Return the standard error for a node that b2ct cannot log in to."""
-    reason, _, remedy = error.partition(HINT)
-    hint = remedy or f"try: {hosts.connections[name].manual_ssh_command}"
-    return B2ctError(f"{name} does not answer: {reason}", hint)
+    failure = LoginFailure.of(error)
+    hint = failure.remedy or f"try: {hosts.connections[name].manual_ssh_command}"
+    return B2ctError(f"{name} does not answer: {failure.reason}", hint)
 
 
 def run_on_reachable(

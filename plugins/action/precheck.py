@@ -13,7 +13,7 @@ from ansible.plugins.action import ActionBase
 from ansible.release import __version__
 from ansible_collections.b2ct.cloud.plugins.module_utils import retired
 from ansible_collections.b2ct.cloud.plugins.module_utils.node import passwords
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.ssh_errors import diagnose
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.ssh_errors import explain
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
     ansible_version_problems,
     find_problems,
@@ -206,9 +206,9 @@ def _ssh_command(variables: Mapping[str, Any]) -> str:
 
 def _connection_problem(error: str, ssh_command: str) -> dict[str, str]:
     """Return the problem and remedy for an ssh connection error."""
-    reason, remedy = diagnose(error.split("via ssh: ", 1)[-1], ssh_command)
-    if remedy:
-        return problem(f"ssh cannot log in: {_one_line(reason)}", remedy)
+    failure = explain(error.split("via ssh: ", 1)[-1], ssh_command)
+    if failure.remedy:
+        return problem(f"ssh cannot log in: {_one_line(failure.reason)}", failure.remedy)
     return problem(
         f"it does not answer: {_one_line(error)}",
         f"switch it on, look at its console, and try: {ssh_command}",

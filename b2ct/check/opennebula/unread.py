@@ -175,8 +175,7 @@ class _AttributeChecker:
         """Collect the paths that earlier rules have reported, and the names that values use."""
         self._report = report
         self._cloud = report.site.opennebula
-        self._reported_paths = {note.message.partition(": ")[0] for note in report.notes}
-        self._reported_paths |= {problem.message.partition(": ")[0] for problem in report.problems}
+        self._reported_paths = frozenset(report.reported_paths)
         self._referenced = {
             name for attributes in all_attributes for name in _referenced_names(attributes)
         }

@@ -29,7 +29,6 @@ from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.remote.connection import CommandTimeoutError, NodeBackend, NotReachableError
 from b2ct.remote.hosts import ANSWER_S
-from b2ct.shared.node.ssh_errors import HINT
 
 _RELOAD_S: Final = 30.0
 
@@ -289,8 +288,9 @@ class _HostKeyRotation:
             )
             try:
                 NodeBackend(replace(connection, options=options), None, ANSWER_S).run("true")
-            except (NotReachableError, CommandTimeoutError) as error:
-                # Drop the error's hint: it is about the admin's known_hosts, which this login does
-                # not use.
-                problems.append(f"{name}: {str(error).partition(HINT)[0]}")
+            except NotReachableError as error:
+                # The remedy is about the admin's known_hosts, which this login does not use.
+                problems.append(f"{name}: {error.failure.reason}")
+            except CommandTimeoutError as error:
+                problems.append(f"{name}: {error}")
         return problems

@@ -11,8 +11,8 @@ from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step
 from b2ct.model import HaEngine, Site
 
-#: Part of the message with which b2ct-ha-alone, for either engine, refuses an outdated copy.
-_OUTDATED_MESSAGE: Final = "has newer data"
+#: The exit code with which b2ct-ha-alone, for either engine, refuses an outdated copy.
+_OUTDATED_CODE: Final = 50
 
 
 def surviving_ha_node(site: Site, off: Collection[str]) -> str | None:
@@ -46,7 +46,7 @@ def start_alone_step(running: RunningSite, name: str, limit_s: float) -> Step:
         result = running.hosts.run(name, f"PATH=$PATH:/usr/local/sbin {program}", timeout_s=limit_s)
         if result.code == 0:
             return []
-        if _OUTDATED_MESSAGE in result.reason:
+        if result.code == _OUTDATED_CODE:
             raise B2ctError(f"{name}: {result.reason.splitlines()[-1]}")
         return [f"{name}: {result.reason}"]
 

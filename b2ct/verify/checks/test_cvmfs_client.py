@@ -69,14 +69,10 @@ def test_repositories(
     host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
 ) -> None:
     """Every repository can be mounted and read, through a cache if the site has one."""
-    report = _probe_cvmfs(host, variables, "mounts")
     # After a cache restarts, as in an update, its clients avoid it for five minutes, so failovers
     # only warn. test_caches_answer catches a broken cache. Failovers count from mount time.
-    failover_prefixes = tuple(f"{name} goes past the cache" for name in report["failovers"])
-    problems = [
-        problem for problem in report["problems"] if not problem.startswith(failover_prefixes)
-    ]
-    assert problems == [], "; ".join(problems)
+    report = _probe_cvmfs(host, variables, "node-mounts")
+    assert report["problems"] == [], "; ".join(report["problems"])
     for name, count in report["failovers"].items():
         warn(f"{name} has left a cache since it was mounted ({count} failovers); see b2ct status")
 

@@ -4,11 +4,6 @@ import re
 import shlex
 from typing import List, Tuple
 
-#: Separates the reason from its remedy.
-HINT = "; hint: "
-#: Prefix of a reason that concerns the jump host, and says nothing about the node.
-AT_JUMP_HOST = "at the jump host: "
-
 #: ssh's last line when its ProxyJump or ProxyCommand has ended.
 _PROXY_ENDED = "Connection closed by UNKNOWN"
 _NAME_THE_KEY = "export ANSIBLE_PRIVATE_KEY_FILE=FILE, or set IdentityFile and IdentitiesOnly"
@@ -52,16 +47,36 @@ _OLD_KEY_FILE = re.compile(r"Offending \S+ key in (.*):\d+")
 _UNUSABLE_KEY = re.compile(r'Load key ".*|Identity file .* not accessible.*|no such identity: .*')
 
 
-def diagnose(stderr: str, login_command: str) -> Tuple[str, str]:
-    """Return (reason, remedy) from ssh's stderr. An unreachable node gets no remedy.
+class LoginFailure(str):
+    """A message that says why a login failed, and that also carries its parts."""
 
-    If the login to a jump host has failed, the reason starts with ``AT_JUMP_HOST``.
+    reason: str
+    remedy: str
+    #: The failure concerns the jump host, and says nothing about the node.
+    at_jump_host: bool
+
+    def __new__(cls, reason: str, remedy: str = "", at_jump_host: bool = False) -> "LoginFailure":
+        """Join the parts in one line."""
+        failure = super().__new__(cls, f"{reason}; hint: {remedy}" if remedy else reason)
+        failure.reason = reason
+        failure.remedy = remedy
+        failure.at_jump_host = at_jump_host
+        return failure
+
+    @classmethod
+    def of(cls, error: str) -> "LoginFailure":
+        """Return an error with its parts; a plain string is only a reason."""
+        return error if isinstance(error, cls) else cls(error)
+
+
+def explain(stderr: str, login_command: str) -> LoginFailure:
+    """Return the reason and the remedy for ssh's stderr. An unreachable node gets no remedy.
 
     :param login_command: the command with which the admin logs in by hand.
     """
     lines = [line.strip() for line in stderr.splitlines() if line.strip()]
     if not lines:
-        return "ssh gave no reason", ""
+        return LoginFailure("ssh gave no reason")
     reason, remedy = _match_reason(lines)
     remedy = remedy.format(login=login_command)
     changed_key = _CHANGED_KEY.search(stderr)
@@ -78,13 +93,8 @@ def diagnose(stderr: str, login_command: str) -> Tuple[str, str]:
         remedy = "name a private key that exists, and that only you can read (chmod 600)"
     is_about_node = reason == lines[-1] or "open failed: " in reason
     if lines[-1].startswith(_PROXY_ENDED) and not is_about_node:
-        return AT_JUMP_HOST + reason, _JUMP_REMEDY
-    return reason, remedy
-
-
-def explain(stderr: str, login_command: str) -> str:
-    """Return the reason and the remedy of :func:`diagnose` in one line."""
-    return HINT.join(filter(None, diagnose(stderr, login_command)))
+        return LoginFailure(f"at the jump host: {reason}", _JUMP_REMEDY, at_jump_host=True)
+    return LoginFailure(reason, remedy)
 
 
 def _match_reason(lines: List[str]) -> Tuple[str, str]:

@@ -82,7 +82,7 @@ def test_inspect_reports_boot_methods_and_no_problem_on_new_key(base_iso, tmp_pa
     out = tmp_path / "k.img"
     run_b2ct("usb", "image", SITE, "control1", "--base", base_iso, "-o", out)
     result = run_b2ct("usb", "inspect", out)
-    assert "FAT32 at 1.0 MB, label B2CT-EXAMPL" in result.stdout
+    assert "FAT32 at 1 MB, label B2CT-EXAMPL" in result.stdout
     assert "BIOS: boots by syslinux" in result.stdout
     assert "UEFI: boots /EFI/BOOT/BOOTX64.EFI" in result.stdout
     assert "as in the manifest" in result.stdout

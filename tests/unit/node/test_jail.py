@@ -290,7 +290,7 @@ def test_documented_check_scans_all_ports_and_detects_a_broken_nmap(tmp_path):
     check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
     assert run_check_with("echo 22/open") == ""
     assert "22 6379" in run_check_with('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')
-    assert run_check_with("echo 22/open; exit 127").startswith(script.CANNOT_RUN)
+    assert isinstance(run_check_with("echo 22/open; exit 127"), script.CannotRun)
 
 
 def test_vms_stay_connected_when_their_network_leaves_quarantine(site):

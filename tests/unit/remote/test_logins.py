@@ -136,7 +136,7 @@ def test_failed_login_reports_reason_hint_and_whether_node_is_alive(
     shown_reason, _, shown_hint = str(refusal.value).partition("; hint: ")
     assert reason in shown_reason
     assert hint.format(**placeholders) in shown_hint
-    assert (liveness_of(CommandResult(-1, "", str(refusal.value))) is Liveness.ALIVE) == is_alive
+    assert (liveness_of(CommandResult(-1, "", refusal.value.failure)) is Liveness.ALIVE) == is_alive
 
 
 def test_only_configured_key_is_offered_even_behind_jump_host(

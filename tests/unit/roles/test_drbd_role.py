@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from b2ct.maintain.switching.alone import _OUTDATED_CODE
 from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.waiting import until
 
@@ -351,6 +352,12 @@ def test_peer_is_off_declaration_expires_when_peer_reappears(
     (standby.folder / "run/fenced-control1").unlink()
     assert standby.run_drbd_fence_peer() == 1
     assert standby.run_stonith_plugin() == 1
+
+
+def test_outdated_copy_is_refused_with_the_exit_code_that_b2ct_knows(standby: StandbyNode) -> None:
+    standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
+    assert standby.run_ha_alone() == _OUTDATED_CODE
+    assert not standby.declaration_folder.exists()
 
 
 def test_peer_is_off_is_refused_while_drbd_is_connected(standby: StandbyNode) -> None:

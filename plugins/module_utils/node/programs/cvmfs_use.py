@@ -1,7 +1,8 @@
 """Check that this host's CVMFS client uses the site's caches. It needs root.
 
-Usage: servers|mounts CACHES REPOSITORY..., where CACHES are URLs, separated by commas. Prints JSON:
-``problems``, and ``failovers`` for repositories that have switched proxy since they were mounted.
+Usage: servers|mounts|node-mounts CACHES REPOSITORY..., where CACHES are URLs, separated by commas.
+Prints JSON: ``problems``, and ``failovers`` for repositories that have switched proxy since they
+were mounted. With node-mounts, such a repository may bypass the caches.
 """
 
 import http.client
@@ -108,7 +109,9 @@ def check_servers(caches: "Sequence[str]", repositories: "Sequence[str]") -> "It
             yield f"no server of {name} answers through {cache} ({status})"
 
 
-def check_mount(caches: "Sequence[str]", name: str, failovers: "dict[str, int]") -> "Iterator[str]":
+def check_mount(
+    caches: "Sequence[str]", name: str, failovers: "dict[str, int]", may_fail_over: bool
+) -> "Iterator[str]":
     """Read from a repository, and yield a problem unless its client uses one of the caches.
 
     The number of proxy failovers is stored in ``failovers``. That number alone would miss a client
@@ -126,13 +129,13 @@ def check_mount(caches: "Sequence[str]", name: str, failovers: "dict[str, int]")
     except ClientError as error:
         yield f"{name} cannot be read: {error}"
         return
-    if proxy not in caches:
-        yield f"{name} goes past the cache: its proxy is {proxy or 'DIRECT'}"
     count = _value_after(counters, r"download\.n_proxy_failover\|")
     if not count.isdecimal():
         yield f"the client of {name} does not tell its failovers"
     elif int(count):
         failovers[name] = int(count)
+    if proxy not in caches and not (may_fail_over and name in failovers):
+        yield f"{name} goes past the cache: its proxy is {proxy or 'DIRECT'}"
 
 
 def main() -> int:
@@ -144,9 +147,9 @@ def main() -> int:
         if mode == "servers":
             problems = list(check_servers(caches, repositories))
         else:
-            problems = [
-                line for name in repositories for line in check_mount(caches, name, failovers)
-            ]
+            problems = []
+            for name in repositories:
+                problems += check_mount(caches, name, failovers, mode == "node-mounts")
     except ClientError as error:
         problems = [str(error)]
     print(json.dumps({"problems": list(map(printable, problems)), "failovers": failovers}))

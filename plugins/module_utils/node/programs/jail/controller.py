@@ -22,7 +22,7 @@ from ...vms import RUNNING, Vm, read_vm, read_vms
 from .checks import Checks
 from .gate import MAX_IFNAME_LENGTH, nic_name
 from .record import QuarantineRecord
-from .script import CANNOT_RUN
+from .script import CannotRun
 
 #: The VM attribute that informs the owner. No decision depends on its value.
 NOTE = "B2CT_JAIL"
@@ -356,7 +356,7 @@ class QuarantineController:
             )
             note = _NO_ADDRESS_NOTE if vm_id in addressless else _RELEASED_NOTE
             note = _UNSAFE_JOINTS.sub(" ", f"shut: {reason}") if runs[vm_id].blocked else note
-            if reason.startswith(CANNOT_RUN):
+            if isinstance(reason, CannotRun):
                 yield reason
             try:
                 # An owner's lock blocks oneadmin's updates, too.

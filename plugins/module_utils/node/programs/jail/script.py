@@ -8,8 +8,6 @@ from pathlib import Path
 
 from ...user_text import printable
 
-#: The prefix of a failure message when the site is at fault, and not the VM's owner.
-CANNOT_RUN = "the check cannot run"
 #: The outer timeout ends cat, so that no leftover process keeps the output open.
 _TIMEOUT_WRAPPER = 'set -o pipefail; timeout --kill-after=5 "$0" "$@" 2>&1 | cat'
 _SHELLS = ("sh", "bash", "dash", "ksh", "zsh")
@@ -22,6 +20,10 @@ _TIMEOUT_CODES = (124, 137)
 _NOT_STARTED_CODES = (126, 127)
 _MAX_LINE_BYTES = 4096
 _MAX_SHOWN_CHARS = 400
+
+
+class CannotRun(str):
+    """A failure message for which the site is at fault, and not the VM's owner."""
 
 
 def has_commands(script: str) -> bool:
@@ -48,13 +50,13 @@ def run_script(script: str, variables: "dict[str, str]", limit_s: float, *wrappe
     :param wrapper: a command prefix, such as setpriv.
     """
     if not has_commands(script):
-        return f"{CANNOT_RUN}: it has only comments"
+        return CannotRun("the check cannot run: it has only comments")
     try:
         exit_code, last_line, shell_error = _run(script.lstrip(), variables, limit_s, *wrapper)
     except (OSError, ValueError) as error:
-        return f"{CANNOT_RUN}: {error}"
+        return CannotRun(f"the check cannot run: {error}")
     if shell_error or exit_code in _NOT_STARTED_CODES:
-        return f"{CANNOT_RUN}: {shell_error or last_line}"
+        return CannotRun(f"the check cannot run: {shell_error or last_line}")
     if exit_code in _TIMEOUT_CODES:
         return "the check has not ended in time"
     return f"the check has failed: {last_line or f'exit code {exit_code}'}" if exit_code else ""

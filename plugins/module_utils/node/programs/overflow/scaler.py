@@ -30,7 +30,6 @@ SETTLE_S = 300
 #: launches.
 _IDLE_INTERVAL_S = 300
 _WORK_BUDGET_S = 60
-_NOT_NEEDED = "Slurm does not need it"
 #: OpenNebula cannot terminate a VM while it copies or boots it.
 _REMOVAL_TIMEOUT_S = 900
 #: Unless a worker joins, a problem is reported this long after its pause ends, because the alert
@@ -266,6 +265,7 @@ class Scaler:
         earlier use of that node.
         """
         reason = ""
+        is_unneeded = False
         state = listed_vm.state if listed_vm else ""
         if self._hours_left(now) <= 0:
             return "the hours of this month are used up"
@@ -283,7 +283,8 @@ class Scaler:
             if node_state & slurm.UNUSED_STATES or (
                 instance.has_joined and "POWERING_UP" in node_state
             ):
-                reason = _NOT_NEEDED
+                reason = "Slurm does not need it"
+                is_unneeded = True
             elif slurm.is_usable(node_state) and not instance.has_joined:
                 instance.has_joined = True
                 self.cloud_state.pause = (*self.cloud_state.pause[:2], False)
@@ -292,7 +293,7 @@ class Scaler:
             reason = "it has not joined in time"
         if reason and not instance.has_joined and instance.node in (nodes or {}):
             guess = "has it failed to boot, or" if state == VM_OFF else "is it slow, or"
-            if reason == _NOT_NEEDED:
+            if is_unneeded:
                 guess = "was its node powered down in Slurm, is it slow, or"
             message = (
                 f"a worker has not joined the queue; {guess} is the controller out of its reach?"
