@@ -28,7 +28,7 @@ def test_medium_can_be_fetched_listed_verified_and_removed(
     result = run_base("fetch", "vendor-9")
     assert result.exit_code == 0, result.output
     assert f"vendor-9: verified, {path}\n" in result.stdout
-    assert f"  307 kB, SHA256 and signature of {vendor_site.key.fingerprint}\n" in result.stdout
+    assert f"  307.2 KB, SHA256 and signature of {vendor_site.key.fingerprint}\n" in result.stdout
     assert "vendor-9: already verified" in run_base("fetch", "vendor-9").stdout
     lines = [line for line in run_base("list").stdout.splitlines() if line.startswith("vendor-9 ")]
     assert len(lines) == 1

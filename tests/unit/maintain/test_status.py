@@ -35,8 +35,8 @@ def test_healthy_site_shows_node_table_and_exits_with_0(bench):
     lines = [" ".join(line.split()) for line in bench.b2ct("status").stdout.splitlines()]
     assert lines[1:4] == [
         "control1 debian 12 7.4.0 0",
-        "node1 debian 12 7.4.0 0 on 1 7.9 CPU, 13 GB",
-        "node2 debian 12 7.4.0 1, restart on 0 8 CPU, 17 GB",
+        "node1 debian 12 7.4.0 0 on 1 7.9 CPU, 12.9 GB",
+        "node2 debian 12 7.4.0 1, restart on 0 8 CPU, 17.2 GB",
     ]
     assert "certificates: the first ends in 99 days" in lines
     assert any(line.startswith("VMs:") and "1 running" in line for line in lines)

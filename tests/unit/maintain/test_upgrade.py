@@ -370,7 +370,7 @@ def test_upgrade_is_refused_without_free_space_for_rollback(site, sqlite):
     site.b2ct("upgrade", "--dry-run")
     site.program(site.nodes / "control1/bin/du", "#!/bin/sh\necho 120000 database\n")
     output = site.b2ct("upgrade", code=2).stdout
-    assert "control1 has 205 MB free for /var/" in output and not site.oned.changes()
+    assert "control1 has 204.8 MB free for /var/" in output and not site.oned.changes()
 
 
 def test_free_space_check_does_not_query_database_on_standby(site):

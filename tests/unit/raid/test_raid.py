@@ -277,7 +277,8 @@ def test_replace_resumes_after_being_killed_at_any_step(server):
     allowed one change more, until one finishes.
     """
     server.insert_new_disk()
-    assert "sdb (MODEL X, serial NEW, 107 GB) would join" in server.replace(dry_run=True).as_text()
+    plan_text = server.replace(dry_run=True).as_text()
+    assert "sdb (MODEL X, serial NEW, 107.4 GB) would join" in plan_text
     assert server.changes() == ""
     for allowed_changes in range(20):
         server.write("left", f"{allowed_changes}\n")
