@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import codecs
-import math
-from typing import Final
-
-#: Latin-1 accepts any bytes, so there is always a match, and callers can report the zero byte.
-_WITH_ZERO_BYTES: Final = ["utf_16", "utf_32", "utf_16_le", "utf_16_be", "utf_8", "latin_1"]
+from json import detect_encoding
 
 
 def decode_text(content: bytes) -> str:
-    """Return the text of UTF-8, UTF-16, UTF-32 or Windows-1252, without a BOM."""
-    if b"\0" in content:
-        from charset_normalizer import from_bytes  # slow to import
+    """Return the text of UTF-8, UTF-16, UTF-32 or Windows-1252, without a BOM.
 
-        return str(from_bytes(content, cp_isolation=_WITH_ZERO_BYTES, threshold=math.inf).best())
-    # charset_normalizer must not guess here: it takes UTF-8 with a zero-width space for
-    # Windows-1252, and finds no encoding for short lists in other code pages.
+    Damaged UTF-16 and UTF-32 keep their zero bytes, for the caller to refuse.
+    """
+    # charset_normalizer would make this one call, but it reads valid UTF-8 as Windows-1252: 5 of
+    # 112 samples at best, such as server lists with a zero-width space or a check mark.
     try:
-        return content.decode("utf-8-sig")
+        return content.decode(detect_encoding(content))
     except UnicodeDecodeError:
         return content.removeprefix(codecs.BOM_UTF8).decode("cp1252", "replace")

@@ -11,8 +11,9 @@ from b2ct.maintain.site import RunningSite, role_script_command, wait_until_ok
 from b2ct.maintain.work import Step
 from b2ct.model import HaEngine, Site
 
-#: The exit code with which b2ct-ha-alone, for either engine, refuses an outdated copy.
-_OUTDATED_CODE: Final = 50
+#: How b2ct-ha-alone, for either engine, refuses an outdated copy. These words are a protocol: the
+#: scripts that earlier releases have put on nodes give no other sign.
+OUTDATED_ANSWER: Final = "has newer data"
 
 
 def surviving_ha_node(site: Site, off: Collection[str]) -> str | None:
@@ -46,7 +47,7 @@ def start_alone_step(running: RunningSite, name: str, limit_s: float) -> Step:
         result = running.hosts.run(name, f"PATH=$PATH:/usr/local/sbin {program}", timeout_s=limit_s)
         if result.code == 0:
             return []
-        if result.code == _OUTDATED_CODE:
+        if OUTDATED_ANSWER in result.reason:
             raise B2ctError(f"{name}: {result.reason.splitlines()[-1]}")
         return [f"{name}: {result.reason}"]
 

@@ -45,7 +45,7 @@ def test_configuration(
 
 
 def _probe_cvmfs(host: Host, variables: Mapping[str, Any], mode: str) -> dict[str, Any]:
-    """Probe the CVMFS caches (mode ``servers``) or mounts (``mounts``) from the host.
+    """Probe the CVMFS caches (mode ``servers``) or mounts (``node-mounts``) from the host.
 
     The returned report has ``problems``, and ``failovers``: how often each repository has switched
     proxy since it was mounted.

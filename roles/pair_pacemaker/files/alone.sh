@@ -2,8 +2,7 @@
 # Start the services of a Pacemaker pair on this node, while the other node stays dead after both were off.
 # Usage: b2ct-ha-alone [--peer-is-off]    (you have seen that the other node is off, and it cannot be fenced)
 set -eu
-outdated_code=50 # b2ct stops retrying at this exit code
-fail() { echo "b2ct-ha-alone: $1" >&2; exit "${2:-1}"; }
+fail() { echo "b2ct-ha-alone: $1" >&2; exit 1; }
 case ${1-} in '' | --peer-is-off) ;; *) fail 'usage: b2ct-ha-alone [--peer-is-off]' ;; esac
 
 # Print an attribute of the CIB's elements that match an XPath.
@@ -14,7 +13,7 @@ peer_state() { crm_mon --output-as=xml | grep "<node name=\"$peer\" .* online=";
 refuse_old_copies() {
     # DRBD's fence handler records in the CIB which node has the only current copy.
     if cib_values value "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]//expression" | grep -qxF "$peer"; then
-        fail "this node's copy is outdated: $peer has newer data; start that one" "$outdated_code"
+        fail "this node's copy is outdated: $peer has newer data; start that one"
     fi
     for resource in $resources; do
         drbdadm cstate "$resource" >/dev/null 2>&1 || drbdadm up "$resource"
@@ -24,7 +23,7 @@ refuse_old_copies() {
         state=$(drbdadm dstate "$resource")
         case $state in
         UpToDate* | Consistent*) ;;
-        Outdated* | Inconsistent*) fail "this node's copy of $resource is ${state%%/*}: $peer has newer data; start that one" "$outdated_code" ;;
+        Outdated* | Inconsistent*) fail "this node's copy of $resource is ${state%%/*}: $peer has newer data; start that one" ;;
         *) fail "this node's copy of $resource is ${state%%/*}" ;;
         esac
     done

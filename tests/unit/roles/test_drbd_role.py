@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.maintain.switching.alone import _OUTDATED_CODE
+from b2ct.maintain.switching.alone import OUTDATED_ANSWER
 from tests.support.clusters.drbd import ROLE, rendered
 from tests.support.waiting import until
 
@@ -354,9 +354,12 @@ def test_peer_is_off_declaration_expires_when_peer_reappears(
     assert standby.run_stonith_plugin() == 1
 
 
-def test_outdated_copy_is_refused_with_the_exit_code_that_b2ct_knows(standby: StandbyNode) -> None:
+def test_outdated_copy_is_refused_with_the_answer_that_b2ct_knows(
+    standby: StandbyNode, capfd: pytest.CaptureFixture[str]
+) -> None:
     standby.set_drbd_state("Secondary/Unknown", "Outdated/DUnknown")
-    assert standby.run_ha_alone() == _OUTDATED_CODE
+    assert standby.run_ha_alone() == 1
+    assert OUTDATED_ANSWER in capfd.readouterr().err
     assert not standby.declaration_folder.exists()
 
 

@@ -12,7 +12,7 @@ ROW = "n0,CZ0,{},a6:ad:9e:19:6a:29\r\n"
 @pytest.mark.parametrize(
     "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
 )
-@pytest.mark.parametrize("cell", ["R3", "München", "\u200b", "東京"])
+@pytest.mark.parametrize("cell", ["R3", "München", "\u200b", "✓", "東京"])
 def test_short_unicode_text_is_read_exactly(encoding: str, cell: str) -> None:
     assert decode_text(ROW.format(cell).encode(encoding)) == ROW.format(cell)
 
