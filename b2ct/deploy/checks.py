@@ -7,7 +7,6 @@ note.
 
 from __future__ import annotations
 
-import re
 import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -165,16 +164,15 @@ class DeployChecks:
     def _needs_unreachable_host(self, check: Check) -> bool:
         """Return whether a check fails because a hypervisor is down, which no role can fix.
 
-        Only the checks in their area's ``of_hypervisors`` list qualify. If the failure message
-        names nodes, all of them must be unreachable. Otherwise, one unreachable hypervisor in the
+        Only the checks in their area's ``of_hypervisors`` list qualify. If the failure is about
+        certain nodes, all of them must be unreachable. Otherwise, one unreachable hypervisor in the
         area's inventory groups is enough.
         """
         area = self._areas.get(check.area)
-        if area is None or check.name.partition("[")[0] not in area.of_hypervisors:
+        if area is None or not check.is_among(area.of_hypervisors):
             return False
-        mentioned_nodes = self._loaded.site.nodes.keys() & re.findall(r"[\w-]+", check.detail)
-        if mentioned_nodes:
-            return mentioned_nodes.issubset(self._unreachable)
+        if check.nodes:
+            return check.nodes.issubset(self._unreachable)
         groups = (self._fleet.groups.get(group, ()) for group in area.groups if group != "all")
         return any(name in members for members in groups for name in self._unreachable)
 

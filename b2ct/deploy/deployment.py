@@ -1,4 +1,4 @@
-"""The steps of a deployment, in their order. Each hands a value to the next."""
+"""The steps of a deployment, in order. Each returns a value, and calls no other step."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from b2ct.declarations.stages import BEFORE_STAGE, PRECHECK, STAGES
 from b2ct.deploy.checks import DeployChecks
 from b2ct.deploy.due import Decision, all_roles, changed_roles
 from b2ct.deploy.hashes import InputHashes
-from b2ct.deploy.reasons import Cause, DueRoles, busy_hosts, select
+from b2ct.deploy.reasons import DueRoles, busy_hosts
 from b2ct.deploy.recorder import Recorder
 from b2ct.deploy.results import Outcome, StageEnd
 from b2ct.deploy.run import StageRunner
@@ -95,28 +95,22 @@ class Deployment:
             next_due: DueRoles = next((part.due for part in later_parts if part.has_work), {})
             self._recorder.finish(decision.of_stage(run.stage, excluded).due, run, next_due)
 
-    def repair(self, ran: Decision, outcome: Outcome) -> tuple[Decision, Outcome]:
-        """Check the roles of which only steps ran, and run those in full whose checks fail.
+    def decide_repairs(self, ran: Decision, outcome: Outcome) -> Decision | None:
+        """Check the roles of which only steps ran; return those that must now run in full, if any.
 
         Earlier, these checks would have failed on the changes that the steps were about to make.
-        Return the due roles of both passes, and the outcome of both.
         """
         roles_in_steps = ran.roles_in_steps(outcome.unfinished_hosts)
-        if self._check_mode or not (self._hashes and self._checks and any(roles_in_steps.values())):
-            return ran, outcome
+        if outcome.stopped or self._check_mode or not any(roles_in_steps.values()):
+            return None
+        assert self._hashes and self._checks, "without them, only whole roles run"
         sockets = self._runner.reusable_sockets(self._sockets)
         repairs = ran.repairs(self._checks.failed(sockets, roles_in_steps))
-        stages = [*dict.fromkeys(role.stage for role in repairs.due if repairs.due[role])]
-        everything = all_roles(self._hashes.receipts, stages)
+        everything = all_roles(self._hashes.receipts, repairs.busy_stages)
         # Omit the last line, which says that the other roles are unchanged.
         for line in explain_due_roles(repairs.due, everything.due)[:-1]:
             say(line)
-        _, second = self.run(repairs, stages)
-        failed_first = select(ran.due, lambda _, reason: reason.cause is Cause.CHECK_FAILS)
-        both = replace(
-            ran, due={role: {**repairs.due[role], **failed_first[role]} for role in ran.due}
-        )
-        return both, Outcome(outcome.ends + second.ends, second.stopped)
+        return repairs if repairs.busy_stages else None
 
     def recheck(self, ran: Decision, outcome: Outcome, stages: Sequence[str]) -> Outcome:
         """Repeat the checks that made roles run, and add those that still fail to the outcome."""

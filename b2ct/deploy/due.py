@@ -33,6 +33,11 @@ class Decision:
         """Whether any playbook must run."""
         return not self.due or any(self.due.values())
 
+    @property
+    def busy_stages(self) -> tuple[str, ...]:
+        """The stages in which any role is due."""
+        return tuple(dict.fromkeys(role.stage for role in self.due if self.due[role]))
+
     def of_stage(self, stage: str, excluded: Collection[str]) -> Decision:
         """Return the part that concerns one stage, without the ``excluded`` hosts."""
         due = {role: reasons for role, reasons in self.due.items() if role.stage == stage}
@@ -59,6 +64,11 @@ class Decision:
     def repairs(self, failed: FailedChecks) -> Decision:
         """Return the decision for a second pass, which only repairs the failed checks."""
         return replace(self, due={role: {} for role in self.due}).with_dependents(failed)
+
+    def followed_by(self, repairs: Decision) -> Decision:
+        """Return the roles of a second pass, and those of this one that a failed check made due."""
+        failed = select(self.due, lambda _, reason: reason.cause is Cause.CHECK_FAILS)
+        return replace(self, due={role: {**repairs.due[role], **failed[role]} for role in self.due})
 
     def after_precheck(self, excluded: Collection[str]) -> Decision:
         """Revise the decision if the precheck has reached a hypervisor that b2ct could not.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import TextIO
 
@@ -152,15 +152,22 @@ class Planner(LiveView):
 
         Each failure becomes a gap in the plan, because it ends what can be predicted for its host.
         """
-        changes = tuple(
-            change for stage, result in self._results for change in self._changes(stage, result)
-        )
-        failures = [failure for end in outcome.ends for failure in end.failures]
+        changes: list[Change] = []
+        for stage, result in self._results:
+            changes += self._changes(stage, result)
+        failures: list[Failure] = []
+        for end in outcome.ends:
+            failures += end.failures
         failures += [failure for failure in outcome.unfinished if failure.host in hosts]
-        unknown = _as_plan_gaps(failures)
-        unfinished = _as_plan_gaps(outcome.unfinished)
-        plan = Plan(hosts, changes, unknown, outcome.stopped, unfinished)
-        return replace(plan, notes=self._notes, settings=outcome.settings)
+        return Plan(
+            hosts,
+            tuple(changes),
+            unknown=_as_plan_gaps(failures),
+            stopped=outcome.stopped,
+            unfinished=_as_plan_gaps(outcome.unfinished),
+            notes=self._notes,
+            settings=outcome.settings,
+        )
 
     def _changes(self, stage: str, result: Result) -> Iterator[Change]:
         """Yield a change for each item of a result, with the risk of its task and handlers."""
@@ -190,7 +197,9 @@ def _changed_items(result: Result) -> Sequence[Item]:
     """
     if result.status is Status.SKIPPED:
         return (Item(),)
-    diffs = [diff for item in result.items for diff in item.diffs if diff.after_header]
+    diffs = []
+    for item in result.items:
+        diffs += [diff for diff in item.diffs if diff.after_header]
     if diffs and result.task.module in MULTI_OBJECT_MODULES:
         return [Item(diffs=(diff,)) for diff in diffs]
     return result.items or (Item(),)

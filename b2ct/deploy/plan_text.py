@@ -22,9 +22,11 @@ _RISK_EXPLANATIONS = {
 
 def text(plan: Plan, *, diffs: bool = False) -> str:
     """Return a plan as text, host by host; include file diffs if ``diffs`` is true."""
-    # If the plan ended early, omit hosts without changes: later stages may still change them.
-    hosts = [host for host in plan.hosts if plan.changes_of(host) or not plan.stopped]
-    lines = [line for host in hosts for line in _host_lines(plan, host, diffs=diffs)]
+    lines: list[str] = []
+    for host in plan.hosts:
+        # If the plan ended early, omit hosts without changes: later stages may still change them.
+        if plan.changes_of(host) or not plan.stopped:
+            lines += _host_lines(plan, host, diffs=diffs)
     lines += [
         f"Not planned: {skipped.host}: {skipped.message.strip()}" for skipped in plan.unfinished
     ]

@@ -28,7 +28,7 @@ from b2ct.deploy.own_playbooks import WATCH_ENV_VAR
 from b2ct.remote.fleet import ssh_setting
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.remote.own_collection import collections_environment
-from b2ct.shared.node.programs.transfers import WAITING
+from b2ct.shared.node.programs.transfers import PROGRESS_MARKER
 from b2ct.system.process import tied
 from b2ct.system.workstation import ansible_locale
 from b2ct.text import debug
@@ -386,8 +386,8 @@ class _OutputReader:
             return
         self._log.write(redacted + "\n")
         self._log.flush()
-        if redacted.startswith(WAITING):
-            self._on_event(Waiting(redacted))
+        if redacted.startswith(PROGRESS_MARKER):
+            self._on_event(Waiting(redacted.removeprefix(PROGRESS_MARKER)))
         if redacted.strip():
             self.last_lines = [*self.last_lines[-9:], redacted]
 

@@ -24,6 +24,11 @@ class Failure:
     #: The failure affects only this host, so the other hosts can continue.
     is_host_only: bool = False
 
+    @property
+    def summary(self) -> str:
+        """The host, or else the stage, and the message in one line."""
+        return f"{self.host or self.stage}: {' '.join(self.message.split())}"
+
 
 @dataclass(frozen=True)
 class StageEnd:
@@ -43,6 +48,11 @@ class StageEnd:
         """Whether the stage had no failures, so that the next stage may run."""
         return not self.failures
 
+    @property
+    def undone(self) -> tuple[Failure, ...]:
+        """The failed and the unfinished work."""
+        return (*self.failures, *self.unfinished)
+
 
 @dataclass(frozen=True)
 class Outcome:
@@ -60,7 +70,10 @@ class Outcome:
     @property
     def unfinished(self) -> list[Failure]:
         """The excluded nodes and undone work of all stages, and the checks that still fail."""
-        return [*(failure for end in self.ends for failure in end.unfinished), *self.checks]
+        unfinished: list[Failure] = []
+        for end in self.ends:
+            unfinished += end.unfinished
+        return [*unfinished, *self.checks]
 
     @property
     def unfinished_hosts(self) -> set[str]:

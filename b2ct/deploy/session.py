@@ -128,8 +128,10 @@ class Session:
             if any(setting.is_fixed for setting in settings):
                 return Outcome((), PRECHECK, settings=settings)
             decision, outcome = deployment.run(decision, stage_names)
-            if not outcome.stopped:
-                decision, outcome = deployment.repair(decision, outcome)
+            if repairs := deployment.decide_repairs(decision, outcome):
+                _, repaired = deployment.run(repairs, repairs.busy_stages)
+                decision = decision.followed_by(repairs)
+                outcome = Outcome(outcome.ends + repaired.ends, repaired.stopped)
             # A larger operation has more steps to come, and runs its own checks at its end.
             if not (outcome.stopped or self.held):
                 outcome = deployment.recheck(decision, outcome, stage_names)

@@ -30,7 +30,6 @@ from b2ct.text.console import human_time, say
 from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
-    from b2ct.deploy.results import StageEnd
     from b2ct.deploy.session import Session
     from b2ct.verify import Check, Report
     from b2ct.verify.areas import Area
@@ -223,12 +222,17 @@ class RunningSite:
         return problems
 
     def deploy(
-        self, stages: Collection[str] = (), nodes: Collection[str] = (), *, full: bool = False
+        self,
+        stages: Collection[str] = (),
+        nodes: Collection[str] = (),
+        *,
+        full: bool = False,
+        absent: Collection[str] = (),
     ) -> list[str]:
         """Run some stages of `b2ct deploy`, or all, and return the failures.
 
         site.yml is read again. Without ``full``, a role runs only if its receipt, the node's record
-        of its last run, is outdated.
+        of its last run, is outdated. Work left undone for an ``absent`` node only becomes a note.
         """
         from b2ct.deploy.session import stages_of
         from b2ct.deploy.view import view
@@ -242,7 +246,14 @@ class RunningSite:
             outcome = session.stages(
                 selected_stages, progress_view, full=full, interrupt_message=_RERUN_HINT
             )
-        return _failure_messages(outcome.ends)
+        problems = []
+        for stage_end in outcome.ends:
+            for failure in stage_end.undone:
+                if failure.host in absent:
+                    self.notes.append(failure.summary)
+                else:
+                    problems.append(failure.summary)
+        return problems
 
     def compare_settings(self) -> list[str]:
         """Return the edits of site.yml that a later playbook would refuse."""
@@ -265,7 +276,7 @@ class RunningSite:
                 )
             except ProblemsError as error:
                 return list(map(str, error.problems))
-        return _failure_messages([stage_end])
+        return [failure.summary for failure in stage_end.undone]
 
     @contextlib.contextmanager
     def _session(
@@ -285,19 +296,6 @@ class RunningSite:
             say(f"Log: {session.log}")
             restoring = self.job("restore").is_started
             yield replace(session, notes=self.notes, ignored=self.ignored, restoring=restoring)
-
-
-def _failure_messages(stage_ends: Iterable[StageEnd]) -> list[str]:
-    """Return a line ``host: message`` for each failed or unfinished task of some stages."""
-    failures = (
-        failure
-        for stage_end in stage_ends
-        for failure in (*stage_end.failures, *stage_end.unfinished)
-    )
-    return [
-        f"{failure.host or failure.stage}: {' '.join(failure.message.split())}"
-        for failure in failures
-    ]
 
 
 @contextlib.contextmanager

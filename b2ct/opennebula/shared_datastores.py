@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from textwrap import indent
 from typing import Any, Final
 from uuid import uuid4
 
@@ -53,8 +54,8 @@ def select_shared(
             yield SharedDatastore(datastore["name"], folder, nodes, datastore["on_demand"])
 
 
-def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
-    """Test that a datastore's nodes really share its folder, and return the problems.
+def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> dict[str, str]:
+    """Test that a datastore's nodes really share its folder, and return the problems by node.
 
     oneadmin writes a file on one node, and must see it, own it and be able to write it on the
     others. Nodes to which ``hosts`` has no connection are skipped. So are nodes that have not yet
@@ -67,7 +68,7 @@ def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
         )
         names = [name for name in names if mount_results[name].code != 1]
     if len(names) < 2:
-        return []
+        return {}
     writer, *readers = names
     label = f"{store.name} ({store.folder})"
     test_file = f".b2ct-verify-{uuid4().hex}"
@@ -79,16 +80,16 @@ def sharing_problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
 
     write_result = hosts.run_each({writer: as_oneadmin(_WRITE_SCRIPT)})[writer]
     if write_result.code:
-        return [f"{label}: oneadmin cannot write there on {writer}: {write_result.reason}"]
+        return {writer: f"{label}: oneadmin cannot write there on {writer}: {write_result.reason}"}
     try:
         read_results = hosts.run_each(dict.fromkeys(readers, as_oneadmin(_READ_SCRIPT, writer)))
     finally:
         hosts.run_each({writer: as_oneadmin(_REMOVE_SCRIPT, write_result.text)})
-    return [
-        f"{label}: {name} {'cannot be asked: ' if result.code else ''}{result.reason}"
+    return {
+        name: f"{label}: {name} {'cannot be asked: ' if result.code else ''}{result.reason}"
         for name, result in read_results.items()
         if result.code or result.text
-    ]
+    }
 
 
 def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str]]:
@@ -104,8 +105,8 @@ def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str
     return hosts_by_group
 
 
-def lvm_problems(hosts: RemoteHosts, volume_group: str, names: Sequence[str]) -> list[str]:
-    """Return the reasons why oneadmin cannot use a volume group on the named hosts.
+def lvm_problems(hosts: RemoteHosts, volume_group: str, names: Sequence[str]) -> dict[str, str]:
+    """Return why oneadmin cannot use a volume group, for each named host on which it cannot.
 
     Hosts to which ``hosts`` has no connection are skipped.
     """
@@ -113,9 +114,9 @@ def lvm_problems(hosts: RemoteHosts, volume_group: str, names: Sequence[str]) ->
         ["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM_SCRIPT, "sh", volume_group]
     )
     results = hosts.run_each({name: command for name in names if name in hosts.connections})
-    messages = []
+    messages = {}
     for name, result in results.items():
         if result.code or result.text:
             prefix = "cannot be asked: " if result.code else ""
-            messages += [f"{name} {prefix}{line}" for line in result.reason.splitlines()]
+            messages[name] = indent(result.reason or "it gives no reason", f"{name} {prefix}")
     return messages

@@ -14,20 +14,29 @@ class CheckError(AssertionError):
     """A check failure with its own cause, which overrides the file's ``OUTSIDE`` and ``LIMIT``.
 
     :param units: the systemd units whose journal explains the failure, instead of ``UNITS``.
+    :param nodes: the nodes that the failure is about, which may be others than the checked one.
     """
 
-    def __init__(self, message: str, cause: Cause, units: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self,
+        message: str,
+        cause: Cause = Cause.SITE,
+        units: tuple[str, ...] = (),
+        nodes: Iterable[str] = (),
+    ) -> None:
         super().__init__(message)
         self.units = units
         self.cause = cause
+        self.nodes = frozenset(nodes)
 
 
-def assert_none(problems: Iterable[Problem], separator: str = "\n") -> None:
+def assert_none(
+    problems: Iterable[Problem], separator: str = "\n", nodes: Iterable[str] = ()
+) -> None:
     """If there are problems, raise a CheckError that lists them, with the worst cause."""
     if problem_list := list(problems):
-        raise CheckError(
-            separator.join(problem_list), worst(problem.cause for problem in problem_list)
-        )
+        cause = worst(problem.cause for problem in problem_list)
+        raise CheckError(separator.join(problem_list), cause, nodes=nodes)
 
 
 @contextlib.contextmanager

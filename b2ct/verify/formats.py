@@ -93,10 +93,9 @@ def _root_cause_lines(checks: Sequence[Check]) -> Iterator[str]:
 def _may_be_symptom(check: Check, root_causes: Iterable[Check]) -> bool:
     """Return whether a failed check may merely follow from one of the ``root_causes``.
 
-    That is assumed if a root cause is on the check's host, or on a host that its message names.
+    That is assumed if a root cause is on the check's host, or on a node that the failure is about.
     """
-    hosts = {check.host, *re.findall(r"[\w-]+", check.detail)}
-    return any(cause.host in hosts for cause in root_causes)
+    return any(cause.host in {check.host, *check.nodes} for cause in root_causes)
 
 
 def _host_lines(
@@ -188,20 +187,21 @@ def json_text(report: Report) -> str:
         "seconds": round(report.seconds, 3),
         "b2ct": report.version,
         "counts": {outcome.value: report.count(outcome) for outcome in Outcome},
-        "hosts": [
-            {
-                "host": host.host,
-                "address": host.address,
-                "groups": host.groups,
-                "accepted": host.good,
-                "checks": [_check_as_json(check) for check in host.checks],
-            }
-            for host in report.hosts
-        ],
+        "hosts": [_host_as_json(host) for host in report.hosts],
         **leftovers.as_json(report.leftovers, report.not_searched),
         "reach": [asdict(reach) for reach in report.reach],
     }
     return json.dumps(document, indent=2, ensure_ascii=False) + "\n"
+
+
+def _host_as_json(host: HostResult) -> dict[str, object]:
+    return {
+        "host": host.host,
+        "address": host.address,
+        "groups": host.groups,
+        "accepted": host.good,
+        "checks": [_check_as_json(check) for check in host.checks],
+    }
 
 
 def _check_as_json(check: Check) -> dict[str, object]:
@@ -209,7 +209,7 @@ def _check_as_json(check: Check) -> dict[str, object]:
     cause = check.cause.value if check.outcome is Outcome.FAILED else None
     row: dict[str, object] = {}
     for key, value in (asdict(check) | {"cause": cause}).items():
-        if key != "host":
+        if key not in {"host", "nodes"}:
             row[key] = round(value, 3) if isinstance(value, float) else value
     return row
 
@@ -220,8 +220,7 @@ _XML_FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010
 
 def junit(report: Report) -> str:
     """Return the report as JUnit XML."""
-    cases = (check for host in report.hosts for check in host.checks)
-    root = Xml.Element("testsuites", {"name": report.site, **_junit_counts(cases)})
+    root = Xml.Element("testsuites", {"name": report.site, **_junit_counts(report.checks)})
     for host in report.hosts:
         root.append(_junit_suite(host, report))
     Xml.indent(root)
@@ -263,16 +262,15 @@ def _junit_suite(host: HostResult, report: Report) -> Xml.Element:
     return suite
 
 
-def _junit_counts(checks: Iterable[Check]) -> dict[str, str]:
+def _junit_counts(checks: Sequence[Check]) -> dict[str, str]:
     """Return the JUnit attributes that count these checks and sum their durations."""
-    all_checks = tuple(checks)
-    outcomes = [check.outcome for check in all_checks]
+    outcomes = [check.outcome for check in checks]
     return {
-        "tests": str(len(all_checks)),
+        "tests": str(len(checks)),
         "failures": str(outcomes.count(Outcome.FAILED)),
         "errors": "0",
         "skipped": str(outcomes.count(Outcome.SKIPPED)),
-        "time": f"{sum(check.seconds for check in all_checks):.3f}",
+        "time": f"{sum(check.seconds for check in checks):.3f}",
     }
 
 

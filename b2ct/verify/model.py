@@ -98,7 +98,7 @@ class Check:
     journal. ``steps`` are the timed parts of a long check; ``trials`` are the connections that it
     tried. ``cause`` classifies its failure, and ``is_root_cause`` says that the failure makes other
     checks fail. A failure that site.yml accepts counts as passed, and has the reason in
-    ``accepted_because``.
+    ``accepted_because``. ``nodes`` are the nodes that a failure is about, if the check knows them.
     """
 
     host: str
@@ -115,6 +115,7 @@ class Check:
     cause: Cause = Cause.SITE
     is_root_cause: bool = False
     accepted_because: str = ""
+    nodes: frozenset[str] = frozenset()
 
     @property
     def ident(self) -> str:

@@ -10,14 +10,13 @@ from testinfra.host import Host
 from b2ct.model.ports import TUNNEL_ECHO_PORT
 from b2ct.shared.node.causes import Cause, Problem
 from b2ct.shared.node.packing import script
+from b2ct.shared.node.programs.probe_tunnel import REMOTE_MARKER
 from b2ct.verify.failure import assert_none
 
 #: Prints a fault, or nothing. The remote end reports whether our ssh port is closed to it, then
 #: echoes the data.
 PROBE_SCRIPT: Final = script("probe_tunnel")
 _TIMEOUT_S: Final = 20
-#: A fault that starts with one of these texts is the remote end's.
-_REMOTE_FAULT_PREFIXES: Final = ("it does not answer", "it gives an unknown answer")
 
 
 def faults(host: Host, address: str) -> list[str]:
@@ -31,11 +30,9 @@ def faults(host: Host, address: str) -> list[str]:
 
 def assert_sound(host: Host, addresses: Mapping[str, str]) -> None:
     """Assert that each tunnel works; ``addresses`` maps site or cloud names to addresses."""
-    assert_none(
-        Problem(
-            f"{name}: {fault}",
-            Cause.OUTSIDE if fault.startswith(_REMOTE_FAULT_PREFIXES) else Cause.SITE,
-        )
-        for name, address in addresses.items()
-        for fault in faults(host, address)
-    )
+    problems = []
+    for name, address in addresses.items():
+        for fault in faults(host, address):
+            cause = Cause.OUTSIDE if fault.startswith(REMOTE_MARKER) else Cause.SITE
+            problems.append(Problem(f"{name}: {fault.removeprefix(REMOTE_MARKER)}", cause))
+    assert_none(problems)

@@ -15,13 +15,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Generator
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.opennebula.trial.report import Step
 from b2ct.remote.connection import CommandTimeoutError, NotReachableError
 from b2ct.shared.node.causes import Cause
 from b2ct.shared.node.client import OneError
@@ -30,7 +30,7 @@ from b2ct.text.redact import Redactor
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 from b2ct.verify.failure import CheckError
 from b2ct.verify.job import JOB, STEP, SUBJECT, TRIAL, WARNING, Job
-from b2ct.verify.model import CONNECTION, Check, Outcome, Trial
+from b2ct.verify.model import CONNECTION, Check, Outcome
 from b2ct.verify.plain import has_site
 
 Send = Callable[[Check], None]
@@ -87,15 +87,11 @@ def run(job: Job, send: Send) -> None:
     is_last_shard = shard_index + 1 == shard_count
     if exit_code not in normal_exit_codes and not plugin.has_collect_error:
         title = "The checks can be run"
-        writer.add(CONNECTION, "run", title, Outcome.FAILED, detail="\n".join(output_tail))
+        writer.send(writer.result(CONNECTION, "run", title, failure="\n".join(output_tail)))
     elif not plugin.result_count and is_last_shard:  # any other shard may be empty
-        writer.add(
-            CONNECTION,
-            "some",
-            "There is something to check",
-            Outcome.FAILED,
-            detail="no check applies to this host, so nothing is known about it",
-        )
+        title = "There is something to check"
+        problem = "no check applies to this host, so nothing is known about it"
+        writer.send(writer.result(CONNECTION, "some", title, failure=problem))
 
 
 class _ResultWriter:
@@ -106,41 +102,19 @@ class _ResultWriter:
         self._send = send
         self._redact = Redactor(job.target.secrets)
 
-    def add(
-        self,
-        area: str,
-        name: str,
-        title: str,
-        outcome: Outcome,
-        *,
-        seconds: float = 0.0,
-        detail: str = "",
-        journal: str = "",
-        steps: tuple[Step, ...] = (),
-        trials: tuple[Trial, ...] = (),
-        cause: Cause = Cause.SITE,
-        is_root_cause: bool = False,
-        accepted_because: str = "",
-    ) -> None:
-        """Send the result of a check that has just ended, with secrets redacted."""
-        self._send(
-            Check(
-                host=self._job.target.name,
-                area=area,
-                name=name,
-                title=self._redact(title),
-                outcome=outcome,
-                begun=max(time.time() - seconds - self._job.epoch, 0.0),
-                seconds=seconds,
-                detail=self._redact(detail),
-                journal=self._redact(journal),
-                steps=steps,
-                trials=trials,
-                cause=cause,
-                is_root_cause=is_root_cause,
-                accepted_because=accepted_because,
-            )
-        )
+    def result(
+        self, area: str, name: str, title: str, seconds: float = 0.0, *, failure: str | None = None
+    ) -> Check:
+        """Return the result of a check that has just ended; it has passed without ``failure``."""
+        outcome = Outcome.PASSED if failure is None else Outcome.FAILED
+        begun = max(time.time() - seconds - self._job.epoch, 0.0)
+        host = self._job.target.name
+        return Check(host, area, name, title, outcome, begun, seconds, failure or "")
+
+    def send(self, check: Check) -> None:
+        """Send a result, with secrets redacted."""
+        title, detail, journal = map(self._redact, (check.title, check.detail, check.journal))
+        self._send(replace(check, title=title, detail=detail, journal=journal))
 
 
 def _check_connection(job: Job, writer: _ResultWriter) -> bool:
@@ -149,17 +123,16 @@ def _check_connection(job: Job, writer: _ResultWriter) -> bool:
     title = "The host answers, and commands can run as root"
     if job.target.connection.local:
         title = "Commands can run as root on the local host"
-    problem = ""
+    problem = None
     try:
         result = job.host.run("id -u")
         if result.failed or (job.target.connection.become and result.stdout.strip() != "0"):
             problem = f"id -u gave {result.stdout.strip() or result.stderr!r} instead of 0"
     except (NotReachableError, CommandTimeoutError, OSError) as error:
         problem = str(error)
-    outcome = Outcome.FAILED if problem else Outcome.PASSED
     seconds = time.perf_counter() - started_at
-    writer.add(CONNECTION, "reachable", title, outcome, seconds=seconds, detail=problem)
-    return not problem
+    writer.send(writer.result(CONNECTION, "reachable", title, seconds, failure=problem))
+    return problem is None
 
 
 def _run_pytest(job: Job, plugin: _ResultPlugin, output: Any) -> int:  # noqa: ANN401 - a text stream
@@ -215,7 +188,7 @@ class _ResultPlugin:
             area = collector.path.stem.removeprefix("test_")
             title = "The checks of this area can be read"
             text = "\n".join(report.longreprtext.splitlines()[-_DETAIL_LINES:])
-            self._writer.add(area, "collect", title, Outcome.FAILED, detail=text)
+            self._writer.send(self._writer.result(area, "collect", title, failure=text))
         return report
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
@@ -247,67 +220,58 @@ class _ResultPlugin:
     def _report_result(self, item: pytest.Item) -> None:
         """Combine a check's setup, call and teardown reports into one result, and send it."""
         self.result_count += 1
-        seconds = sum(call.duration for call, _ in self._phases)
-        failed_phase = next(
-            ((call, report) for call, report in self._phases if report.failed), None
-        )
-        skipped_report = next((report for _, report in self._phases if report.skipped), None)
         area = self._areas[item.path]
-        warnings = [str(value) for name, value in item.user_properties if name == WARNING]
-        outcome = Outcome.PASSED
-        detail = "\n".join(warnings)
-        journal = ""
-        cause = Cause.SITE
-        accepted_because = ""
-        if failed_phase is not None:
-            outcome = Outcome.FAILED
-            failed_call, failed_report = failed_phase
-            detail = self._failure_message(failed_call, failed_report)
-            error = failed_call.excinfo.value if failed_call.excinfo else None
-            if accepted_because := self._reason_to_accept(area, item.name):
-                outcome = Outcome.PASSED
-                detail = f"fails, but site.yml accepts it: {accepted_because}\n{detail}"
-            elif error and not self._connection_error:
-                cause = cause_of(area, item.name, error)
-                own_units = error.units if isinstance(error, CheckError) else ()
-                journal = self._journal(own_units or area.units)
-        elif skipped_report is not None:
-            outcome = Outcome.SKIPPED
-            detail = _skip_reason(skipped_report)
-        steps = tuple(value for name, value in item.user_properties if name == STEP)
-        trials = tuple(value for name, value in item.user_properties if name == TRIAL)
-        function_name = item.name.partition("[")[0]
-        is_root_cause = (
-            outcome is Outcome.FAILED
-            and not self._connection_error
-            and function_name in area.root_causes
+        seconds = sum(call.duration for call, _ in self._phases)
+        check = replace(
+            self._writer.result(area.name, item.name, _title_of(item), seconds),
+            detail="\n".join(map(str, _properties(item, WARNING))),
+            steps=_properties(item, STEP),
+            trials=_properties(item, TRIAL),
         )
+        failed = [(call, report) for call, report in self._phases if report.failed]
+        skipped = [report for _, report in self._phases if report.skipped]
+        if failed:
+            check = self._as_failure(check, area, *failed[0])
+        elif skipped:
+            check = replace(check, outcome=Outcome.SKIPPED, detail=_skip_reason(skipped[0]))
         # Replace control characters: a check may quote text that users of the cloud have written.
-        safe_lines = [printable(line.expandtabs(), 1 << 14) for line in detail.split("\n")]
-        self._writer.add(
-            area.name,
-            item.name,
-            _title_of(item),
-            outcome,
-            seconds=seconds,
-            detail="\n".join(safe_lines),
-            journal=journal,
-            steps=cast(tuple[Step, ...], steps),
-            trials=cast(tuple[Trial, ...], trials),
-            cause=cause,
-            is_root_cause=is_root_cause,
-            accepted_because=accepted_because,
+        safe_lines = [printable(line.expandtabs(), 1 << 14) for line in check.detail.split("\n")]
+        self._writer.send(replace(check, detail="\n".join(safe_lines)))
+
+    def _as_failure(
+        self, check: Check, area: Area, call: pytest.CallInfo[None], report: pytest.TestReport
+    ) -> Check:
+        """Return a check with what is known about its failure.
+
+        After the connection to the host was lost, a failure is neither accepted nor explained.
+        """
+        detail = self._failure_message(call, report)
+        failure = replace(check, outcome=Outcome.FAILED, detail=detail)
+        if self._connection_error:
+            return failure
+        site = self._job.site
+        if has_site(site) and (reason := site.verify.reason_to_accept(check.ident, check.host)):
+            detail = f"fails, but site.yml accepts it: {reason}\n{detail}"
+            return replace(check, detail=detail, accepted_because=reason)
+        failure = replace(failure, is_root_cause=check.is_among(area.root_causes))
+        if call.excinfo is None:
+            return failure
+        error = call.excinfo.value
+        units = error.units if isinstance(error, CheckError) else ()
+        return replace(
+            failure,
+            cause=cause_of(area, check.name, error),
+            journal=self._journal(units or area.units),
+            nodes=self._nodes_of(area, error, detail),
         )
 
-    def _reason_to_accept(self, area: Area, check: str) -> str:
-        """Return site.yml's reason for accepting this check's failure, or "" if it has none.
-
-        A failure is never accepted after the connection to the host was lost.
-        """
-        if self._connection_error or not has_site(self._job.site):
-            return ""
-        ident = f"{area.name}.{check}"
-        return self._job.site.verify.reason_to_accept(ident, self._job.target.name)
+    def _nodes_of(self, area: Area, error: BaseException, detail: str) -> frozenset[str]:
+        """Return the nodes that a failure is about."""
+        nodes = error.nodes if isinstance(error, CheckError) else frozenset()
+        if not nodes and area.file.parent != BUILTIN_CHECKS:
+            # The manual lets a site's own check just name them in its message.
+            nodes = frozenset(re.findall(r"[\w-]+", detail))
+        return nodes.intersection(self._job.fleet.groups.get("all", ()))
 
     def _failure_message(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
         """Turn a failed check's exception into a message for the admin.
@@ -356,8 +320,8 @@ class _ResultPlugin:
         return ""
 
     def _journal(self, units: tuple[str, ...]) -> str:
-        """Return the cached tail of these units' journal; "" if the connection is lost."""
-        if not units or self._connection_error:
+        """Return the cached tail of these units' journal."""
+        if not units:
             return ""
         if units not in self._journals:
             self._journals[units] = _read_journal_tail(self._job, units)
@@ -391,6 +355,11 @@ def _read_journal_tail(job: Job, units: tuple[str, ...]) -> str:
     return str(journal.stdout).strip()
 
 
+def _properties(item: pytest.Item, kind: str) -> tuple[Any, ...]:
+    """Return the values that a check has recorded under the pytest property ``kind``."""
+    return tuple(value for name, value in item.user_properties if name == kind)
+
+
 def _title_of(item: pytest.Item) -> str:
     """Return a check's title for the report: the first paragraph of its docstring.
 
@@ -402,7 +371,7 @@ def _title_of(item: pytest.Item) -> str:
     title = " ".join(paragraph.split()).rstrip(".") or item.name.removeprefix("test_")
     spec = getattr(item, "callspec", None)
     suffixes = [spec.id] if spec is not None else []
-    suffixes += [printable(str(value)) for name, value in item.user_properties if name == SUBJECT]
+    suffixes += [printable(str(subject)) for subject in _properties(item, SUBJECT)]
     return f"{title} ({', '.join(suffixes)})" if suffixes else title
 
 

@@ -9,10 +9,16 @@ from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.programs.transfers import (
+    PROGRESS_MARKER,
     BusyError,
     wait,
 )
 from ansible_collections.b2ct.cloud.plugins.modules.wait_for_transfers import OPTIONS
+
+
+def _show_progress(message: str) -> None:
+    # Use stderr, because Ansible does not flush its standard output into a pipe.
+    Display().display(PROGRESS_MARKER + message, stderr=True)
 
 
 class ActionModule(ActionBase):
@@ -27,12 +33,10 @@ class ActionModule(ActionBase):
         options = self.validate_argument_spec(OPTIONS)[1]
         if self._task.check_mode:
             return result
-        # Show progress on stderr, because Ansible does not flush its standard output into a pipe.
-        show = partial(Display().display, stderr=True)
         try:
             wait(
                 partial(self._list_transfers, task_vars),
-                show,
+                _show_progress,
                 options["timeout"],
                 options["ignore"],
             )

@@ -56,6 +56,13 @@ class ClusterState:
                 problems.append(f"{resource} does not run")
         return problems
 
+    def lacking(self, resources: Iterable[str], members: Iterable[str]) -> set[str]:
+        """Return the members that are absent, or do not run all of the resources."""
+        complete = set(self.online)
+        for resource in resources:
+            complete.intersection_update(self.running.get(resource, ()))
+        return set(members) - complete
+
     def stuck(self, requested: Mapping[str, bool]) -> list[tuple[str, str]]:
         """Return (resource, node) for each failed start that keeps a resource stopped.
 

@@ -6,7 +6,6 @@ is installed stopped, and starts once its keys and its reconciled database are i
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 from pathlib import Path
@@ -336,17 +335,11 @@ class _RestoreSteps(RestorePlan):
     def _deploy(self, stages: Collection[str]) -> list[str]:
         """Deploy some stages on the nodes that take part in the restore; return the failures.
 
-        A failure that names a lost or skipped node is expected, and only becomes a note.
+        Work left undone for a lost or skipped node is expected, and only becomes a note.
         """
         skipped_nodes = {*self.running.site.nodes} - {*self._nodes_to_deploy}
-        problems = self.running.deploy(
-            stages, self._nodes_to_deploy if skipped_nodes else (), full=True
-        )
-        about_skipped = [
-            problem for problem in problems if skipped_nodes & {*re.findall(r"([\w-]+):", problem)}
-        ]
-        self.work.notes += about_skipped
-        return [problem for problem in problems if problem not in about_skipped]
+        nodes = self._nodes_to_deploy if skipped_nodes else ()
+        return self.running.deploy(stages, nodes, full=True, absent=skipped_nodes)
 
     def _run_roles_stopped(self, *roles: str) -> list[str]:
         """Run some Ansible roles without starting OpenNebula; return the failures."""

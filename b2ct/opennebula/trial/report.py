@@ -44,6 +44,8 @@ class VmReport:
     closed_port: int = 0
     filtering: str = ""
     output: str = ""
+    #: The security groups dropped the closed port only after a wait.
+    was_open_at_first: bool = False
 
     @property
     def good(self) -> bool:
@@ -57,7 +59,8 @@ class VmReport:
 
     def as_json(self) -> dict[str, Any]:
         """Return the report for ``--json``, without the script's output."""
-        fields = {key: value for key, value in asdict(self).items() if key != "output"}
+        fields = asdict(self)
+        del fields["output"], fields["was_open_at_first"]
         return fields | {"good": self.good, "seconds": self.seconds}
 
     def as_text(self) -> str:

@@ -47,8 +47,6 @@ _SSH_PORT: Final = 22
 _PROBE_TIMEOUT_S: Final = 60.0
 #: The longest wait, after the first probe, until the security groups drop the closed port.
 _MAX_RULES_WAIT_S: Final = 180.0
-#: Ends ``VmReport.filtering`` after such a wait.
-OPEN_AT_FIRST: Final = "; it was open while the VM started"
 _OPEN_PORT_HINT: Final = (
     "Look at {host}: sysctl net.bridge.bridge-nf-call-iptables must be 1, and iptables -S must show"
     " the chains of a running VM; b2ct verify --only security_groups tests the hypervisors"
@@ -216,6 +214,7 @@ def try_vm(
         closed_port=trial.closed_port,
         filtering=trial.filtering,
         output=trial.output,
+        was_open_at_first=trial.was_open_at_first,
     )
 
 
@@ -245,6 +244,7 @@ class _Trial:
         self._step_end_times: list[float] = []
         self.vm_id: int = vm_details["number"]
         self.host = self.address = self.client = self.filtering = self.output = ""
+        self.was_open_at_first = False
         self.closed_port = 0
         self._driver: str = vm_details["driver"]
         #: A port that the security groups close, and a control port that they open; 0 if there is
@@ -308,7 +308,8 @@ class _Trial:
             self.closed_port = port
             self.filtering = f"port {port} is dropped, as no rule opens it"
             if was_open:
-                self.filtering += OPEN_AT_FIRST
+                self.was_open_at_first = True
+                self.filtering += "; it was open while the VM started"
         return ""
 
     def _mark_steps_done(self, count: int) -> None:

@@ -13,6 +13,7 @@ from testinfra.host import Host
 from b2ct.clusters import fencing
 from b2ct.clusters.cluster import CRM_MON, ClusterMembers
 from b2ct.shared.cluster_state import ClusterState, parse_crm_mon
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)
@@ -45,8 +46,9 @@ def test_starts_at_boot(host: Host) -> None:
 
 def test_quorum(variables: Mapping[str, Any], state: ClusterState) -> None:
     """The cluster has quorum, and every member is in it."""
-    missing = state.missing({}, variables["cluster_members"])
-    assert missing == [], "; ".join(missing)
+    members = variables["cluster_members"]
+    if missing := state.missing({}, members):
+        raise CheckError("; ".join(missing), nodes=state.lacking((), members))
 
 
 def test_links(host: Host, variables: Mapping[str, Any]) -> None:
@@ -75,8 +77,10 @@ def test_lock_managers(host: Host, variables: Mapping[str, Any], state: ClusterS
     """The lock managers of shared storage run on this member."""
     if not variables["cluster_locks"]:
         pytest.skip("this cluster shares no file system")
-    missing = state.missing({"dlm": True, "lvmlockd": True}, variables["cluster_members"])
-    assert missing == [], "; ".join(missing)
+    members = variables["cluster_members"]
+    managers = {"dlm": True, "lvmlockd": True}
+    if missing := state.missing(managers, members):
+        raise CheckError("; ".join(missing), nodes=state.lacking(managers, members))
 
 
 def test_dlm_learns_of_fencing(host: Host, variables: Mapping[str, Any]) -> None:

@@ -11,6 +11,7 @@ from testinfra.host import Host
 from b2ct.clusters import pair
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.model.paths import CONFIGURATION
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("ha",)
@@ -30,8 +31,8 @@ def status(job: Job) -> pair.PairStatus:
 @pytest.mark.parametrize("name", pair.CHECKS)
 def test_pair(status: pair.PairStatus, name: str) -> None:
     """The HA pair is healthy"""
-    problems = list(pair.CHECKS[name](status.nodes))
-    assert problems == [], "\n".join(problems)
+    if problems := list(pair.CHECKS[name](status.nodes)):
+        raise CheckError("\n".join(problems), nodes=[node.name for node in status.nodes])
 
 
 def test_copies_connect_again(host: Host) -> None:

@@ -15,7 +15,7 @@ from testinfra.host import Host
 from b2ct.model.paths import CONFIGURATION
 from b2ct.shared.node.causes import Cause, Problem
 from b2ct.shared.node.packing import script
-from b2ct.verify.failure import assert_none, outside
+from b2ct.verify.failure import CheckError, assert_none, outside
 from b2ct.verify.files import age_s
 from b2ct.verify.needed_units import is_needed
 
@@ -153,15 +153,16 @@ def test_every_machine_answers_prometheus(host: Host, variables: Mapping[str, An
         target["labels"]["host"]: target for target in targets if target["labels"]["job"] == "node"
     }
     expected_hosts = {target["name"] for target in variables["monitoring_targets"]}
-    assert set(target_by_host) == expected_hosts, (
-        f"not monitored: {', '.join(sorted(expected_hosts - set(target_by_host)))}"
-    )
-    unreachable = [
-        f"{name} ({target['lastError']})"
+    if set(target_by_host) != expected_hosts:
+        missing = sorted(expected_hosts - set(target_by_host))
+        raise CheckError(f"not monitored: {', '.join(missing)}", nodes=missing)
+    errors = {
+        name: f"{name} ({target['lastError']})"
         for name, target in target_by_host.items()
         if target["health"] != "up"
-    ]
-    assert not unreachable, f"no answer: {'; '.join(unreachable)}"
+    }
+    if errors:
+        raise CheckError(f"no answer: {'; '.join(errors.values())}", nodes=errors)
 
 
 @pytest.mark.usefixtures("server")
@@ -185,6 +186,7 @@ def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
         alert for alert in _query_prometheus(host, "alerts")["alerts"] if alert["state"] == "firing"
     ]
     problems = []
+    nodes = []
     for alert in alerts:
         labels = alert["labels"]
         summary = alert["annotations"]["summary"]
@@ -194,7 +196,10 @@ def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
         else:
             cause = next((cause for cause in Cause if cause == labels.get("cause")), Cause.SITE)
             problems.append(Problem(summary, cause))
-    assert_none(problems, "; ")
+            # For OpenNebula's objects, the label "host" is only the front-end that measures them.
+            if "datastore" not in labels:
+                nodes.append(labels.get("node") or labels.get("host", ""))
+    assert_none(problems, "; ", nodes)
 
 
 @pytest.mark.usefixtures("server")

@@ -11,6 +11,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.verify.failure import CheckError
 
 GROUPS = ("hypervisor",)
 OF_HYPERVISORS = ("test_host_keys_are_known",)
@@ -144,7 +145,9 @@ def test_host_keys_are_known(host: Host, variables: Mapping[str, Any]) -> None:
         if peer not in known_hosts
         and host.run("ssh-keygen -F %s -f /etc/ssh/ssh_known_hosts", peer).rc
     ]
-    assert not missing, f"unknown: {', '.join(missing)}; run the stage opennebula again"
+    if missing:
+        message = f"unknown: {', '.join(missing)}; run the stage opennebula again"
+        raise CheckError(message, nodes=missing)
 
 
 def test_large_pages(host: Host, variables: Mapping[str, Any]) -> None:

@@ -29,6 +29,7 @@ from b2ct.shared.opennebula import (
 from b2ct.shared.opennebula.owned import permissions
 from b2ct.shared.opennebula.record import requested_ranges
 from b2ct.shared.opennebula.template import escaped_subject
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 from b2ct.verify.objects import REDEPLOY_HINT, XML_TAGS, CloudObjects, singular_kind
 
@@ -119,28 +120,34 @@ def _state_problems(spec: Mapping[str, Any], element: Element, *good_states: str
 
 def test_hosts_are_on(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
     """Every hypervisor is a host of OpenNebula and monitored"""
-    state_by_status = {
-        None: HOST_MONITORED,
-        "enabled": HOST_MONITORED,
-        "disabled": HOST_DISABLED,
-        "offline": HOST_OFFLINE,
-    }
     problems = []
+    nodes = []
     for spec, element in cloud.site_objects("hosts"):
-        state = element.findtext("STATE", "")
-        error = element.findtext("TEMPLATE/ERROR")
-        capacities = [
-            int(element.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")
-        ]
-        if state == HOST_DISABLED and element.findtext(f"TEMPLATE/{DRAINED}"):
+        found = []
+        if element.findtext("STATE") == HOST_DISABLED and element.findtext(f"TEMPLATE/{DRAINED}"):
             warn(f"{spec['name']} is drained; b2ct node resume puts it back into service")
-        elif state != state_by_status[spec.get("status")]:
-            state_text = HOST_STATE_TEXTS.get(state, f"is in state {state}")
-            problems.append(f"{spec['name']} {state_text}" + (f": {error}" if error else ""))
-        elif state == HOST_MONITORED and min(capacities) <= 0:
-            problems.append(f"{spec['name']} offers no processors or no memory to virtual machines")
-        problems += _differences(spec, element, drivers=element.findtext("VM_MAD"))
-    assert not problems, "; ".join(problems)
+        elif problem := _state_problem(spec, element):
+            found.append(f"{spec['name']} {problem}")
+        found += _differences(spec, element, drivers=element.findtext("VM_MAD"))
+        if found:
+            problems += found
+            nodes.append(spec["name"])
+    if problems:
+        raise CheckError("; ".join(problems), nodes=nodes)
+
+
+def _state_problem(spec: Mapping[str, Any], element: Element) -> str:
+    """Return why a host of oned is not in the state that its ``spec`` asks for, or ""."""
+    state_by_status = {"disabled": HOST_DISABLED, "offline": HOST_OFFLINE}
+    state = element.findtext("STATE", "")
+    if state != state_by_status.get(spec.get("status", ""), HOST_MONITORED):
+        state_text = HOST_STATE_TEXTS.get(state, f"is in state {state}")
+        error = element.findtext("TEMPLATE/ERROR")
+        return f"{state_text}: {error}" if error else state_text
+    capacities = [int(element.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")]
+    if state == HOST_MONITORED and min(capacities) <= 0:
+        return "offers no processors or no memory to virtual machines"
+    return ""
 
 
 def test_guests_are_managed(cloud: CloudObjects, job: Job, warn: Callable[[str], None]) -> None:
@@ -159,6 +166,7 @@ def test_guests_are_managed(cloud: CloudObjects, job: Job, warn: Callable[[str],
 def test_hosts_offer_their_pci_devices(cloud: CloudObjects, job: Job) -> None:
     """OpenNebula knows the PCI devices that hypervisors pass through"""
     problems = []
+    nodes = []
     for spec, element in cloud.site_objects("hosts"):
         node = job.site.resolved.get(spec["name"])
         pci_devices = element.findall("HOST_SHARE/PCI_DEVICES/PCI")
@@ -166,14 +174,13 @@ def test_hosts_offer_their_pci_devices(cloud: CloudObjects, job: Job) -> None:
             f"{pci.findtext('VENDOR')}:{pci.findtext('DEVICE')}" for pci in pci_devices
         }
         expected_models = node.kernel.passthrough if node else ()
-        problems += [
-            f"{spec['name']} does not offer {model}"
-            for model in expected_models
-            if model not in offered_models
-        ]
-    assert not problems, (
-        f"{'; '.join(problems)}; hosts report every ten minutes, or: onehost forceupdate"
-    )
+        for model in expected_models:
+            if model not in offered_models:
+                problems.append(f"{spec['name']} does not offer {model}")
+                nodes.append(spec["name"])
+    if problems:
+        hint = "hosts report every ten minutes, or: onehost forceupdate"
+        raise CheckError("; ".join([*problems, hint]), nodes=nodes)
 
 
 def test_hosts_are_in_their_clusters(cloud: CloudObjects) -> None:

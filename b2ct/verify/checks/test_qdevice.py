@@ -9,6 +9,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.data import role_program
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("qdevice",)
@@ -53,7 +54,7 @@ def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> 
     if is_arbitrator:
         pytest.skip("this node is the arbitrator")
     vote = host.run("sh -c %s member.sh has-vote", role_program("qdevice", "member.sh"))
-    assert vote.rc == 0, (
-        f"no vote from {variables['qdevice_arbitrator']}, so half of the members would have no"
-        f" quorum ({vote.stderr.strip()})"
-    )
+    if vote.failed:
+        arbitrator = variables["qdevice_arbitrator"]
+        message = f"no vote from {arbitrator}, so half of the members would have no quorum"
+        raise CheckError(f"{message} ({vote.stderr.strip()})", nodes=[arbitrator])

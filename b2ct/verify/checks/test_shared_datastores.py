@@ -13,6 +13,7 @@ from b2ct.opennebula.shared_datastores import (
     volume_groups,
 )
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
@@ -27,8 +28,8 @@ def test_folders_are_shared(oned_datastores: list[dict[str, Any]], job: Job) -> 
         pytest.skip("no datastore has a shared transfer driver")
     names = {name for store in stores for name in store.nodes} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:
-        findings = [line for store in stores for line in sharing_problems(hosts, store)]
-    assert not findings, "\n".join(["mount the same file system on all its hosts:", *findings])
+        findings = [sharing_problems(hosts, store) for store in stores]
+    _assert_no_findings("mount the same file system on all its hosts:", findings)
 
 
 def test_volume_groups(oned_datastores: list[dict[str, Any]], job: Job) -> None:
@@ -40,7 +41,16 @@ def test_volume_groups(oned_datastores: list[dict[str, Any]], job: Job) -> None:
         job.fleet.groups["all"]
     )
     with job.open(RemoteHosts, names) as hosts:
-        findings = []
-        for group, nodes in nodes_by_group.items():
-            findings += lvm_problems(hosts, group, nodes)
-    assert not findings, "\n".join(["its name must end with the ID of the datastore:", *findings])
+        findings = [lvm_problems(hosts, group, nodes) for group, nodes in nodes_by_group.items()]
+    _assert_no_findings("its name must end with the ID of the datastore:", findings)
+
+
+def _assert_no_findings(heading: str, findings: list[dict[str, str]]) -> None:
+    """Fail if any datastore has problems. ``findings`` has those of each datastore, by node."""
+    lines = [heading]
+    nodes: list[str] = []
+    for problems in findings:
+        lines += problems.values()
+        nodes += problems.keys()
+    if nodes:
+        raise CheckError("\n".join(lines), nodes=nodes)

@@ -11,8 +11,9 @@ from testinfra.host import Host
 from b2ct.model import Role
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.opennebula.trial.report import VmReport
-from b2ct.opennebula.trial.vm import OPEN_AT_FIRST, STEPS, try_vm
+from b2ct.opennebula.trial.vm import STEPS, try_vm
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import STEP, Job
 
 GROUPS = ("control",)
@@ -38,7 +39,8 @@ def test_machine_starts(report: VmReport, record_property: Callable[[str, object
     """A virtual machine starts, and ssh works"""
     for step in report.steps:
         record_property(STEP, step)
-    assert report.good or _only_the_filter_failed(report), report.explanation
+    if not (report.good or _only_the_filter_failed(report)):
+        raise CheckError(report.explanation, nodes=[report.host])
 
 
 def test_closed_port(report: VmReport, warn: Callable[[str], None]) -> None:
@@ -46,7 +48,7 @@ def test_closed_port(report: VmReport, warn: Callable[[str], None]) -> None:
     assert not _only_the_filter_failed(report), report.explanation
     if not report.closed_port:
         pytest.skip(report.filtering or "no VM answered")
-    if report.filtering.endswith(OPEN_AT_FIRST):
+    if report.was_open_at_first:
         warn(f"{report.filtering}, because {report.host} is slow to add the rules")
 
 

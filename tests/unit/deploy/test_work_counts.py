@@ -226,21 +226,26 @@ def test_member_that_returns_before_precheck_reruns_cluster_roles_on_peers(
 
 
 @pytest.mark.parametrize(
-    ("dead_host", "area", "name", "detail", "triggers_role"),
+    ("dead_host", "area", "name", "nodes", "triggers_role"),
     [
-        ("node3", "opennebula_objects", "test_hosts_are_on", "node3 cannot be monitored", False),
-        ("node3", "opennebula_objects", "test_hosts_are_on", "node1 is off; node3 is off", True),
-        ("node3", "opennebula_objects", "test_hosts_are_on", "oned gives no answer", True),
-        ("node3", "opennebula_objects", "test_hosts_are_in_their_clusters", "node3 is not", True),
-        ("node3", "monitoring", "test_no_alert_is_raised", "Prometheus is down", True),
-        ("node2", "cluster", "test_links", "0 of 2 links are connected", False),
-        ("node3", "cluster", "test_links", "0 of 2 links are connected", True),
+        ("node3", "opennebula_objects", "test_hosts_are_on", ["node3"], False),
+        ("node3", "opennebula_objects", "test_hosts_are_on", ["node1", "node3"], True),
+        ("node3", "opennebula_objects", "test_hosts_are_on", [], True),
+        ("node3", "opennebula_objects", "test_hosts_are_in_their_clusters", ["node3"], True),
+        ("node3", "monitoring", "test_no_alert_is_raised", [], True),
+        ("node2", "cluster", "test_links", [], False),
+        ("node3", "cluster", "test_links", [], True),
     ],
 )
 def test_check_that_fails_only_because_of_dead_hypervisor_runs_no_role(
-    example_fleet: Fleet, dead_host: str, area: str, name: str, detail: str, triggers_role: bool
+    example_fleet: Fleet,
+    dead_host: str,
+    area: str,
+    name: str,
+    nodes: list[str],
+    triggers_role: bool,
 ) -> None:
-    """The check ``name`` fails with the message ``detail`` while ``dead_host`` is down.
+    """The check ``name`` fails because of ``nodes`` while ``dead_host`` is down.
 
     If the dead host explains the whole failure, it only becomes a note. node2 is a cluster member,
     but node3 is not.
@@ -255,13 +260,14 @@ def test_check_that_fails_only_because_of_dead_hypervisor_runs_no_role(
         name=name,
         title="Any",
         outcome=Outcome.FAILED,
-        detail=detail,
+        detail="node1 is only mentioned",
+        nodes=frozenset(nodes),
         begun=0,
         seconds=0,
     )
     checks._run_areas = lambda *_: [failure]
     assert bool(checks.failed(None, {"control1": [area]})) is triggers_role
-    assert (detail in str(notes)) is not triggers_role
+    assert (failure.detail in str(notes)) is not triggers_role
 
 
 @pytest.mark.slow

@@ -255,7 +255,7 @@ def test_hypervisors_with_newer_opennebula_are_not_redeployed(
     for name in ("node1", "node2", "node3"):
         restore_site.bench.put(name, f"{SSH_DIR}/authorized_keys")
     monkeypatch.setattr(
-        RunningSite, "deploy", lambda _, __, nodes, full: deployed.add(*nodes) or []
+        RunningSite, "deploy", lambda _, __, nodes, **_options: deployed.add(*nodes) or []
     )
     assert "b2ct upgrade" in run_restore(restore_site)
     assert deployed == {"control1"}
@@ -485,7 +485,7 @@ def test_hypervisor_with_unfinished_update_is_not_redeployed(
     restore_site.bench.put("node2", f"{SSH_DIR}/authorized_keys")
     deployed = set()
     monkeypatch.setattr(
-        RunningSite, "deploy", lambda _, __, nodes, full: deployed.update(nodes) or []
+        RunningSite, "deploy", lambda _, __, nodes, **_options: deployed.update(nodes) or []
     )
     assert "its update is not finished" in run_restore(restore_site)
     assert deployed == {"control1", "node1", "node3"}

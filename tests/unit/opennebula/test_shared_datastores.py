@@ -70,9 +70,9 @@ def host_disks(tmp_path: Path) -> Path:
 
 @needs_root
 def test_host_with_a_local_disk_instead_of_the_share_is_reported(host_disks: Path) -> None:
-    assert sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE) == [
-        "nas (/mnt/100): kvm2 does not see a file that front wrote there"
-    ]
+    assert sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE) == {
+        "kvm2": "nas (/mnt/100): kvm2 does not see a file that front wrote there"
+    }
     assert list((host_disks / "front").iterdir()) == []
 
 
@@ -81,18 +81,18 @@ def test_shared_folder_passes_only_if_oneadmin_has_one_uid_and_can_write(host_di
     """All hosts share the folder. Then kvm2 gets another UID, and then root owns the folder."""
     (host_disks / "kvm2").rmdir()
     (host_disks / "kvm2").symlink_to("front")
-    assert sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE) == []
-    (problem,) = sharing_problems(NamespaceHosts(host_disks, kvm2=1234), NAS_DATASTORE)
+    assert sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE) == {}
+    (problem,) = sharing_problems(NamespaceHosts(host_disks, kvm2=1234), NAS_DATASTORE).values()
     assert "kvm2 sees oneadmin's file as one of UNKNOWN (9869)" in problem
     (host_disks / "front/100").mkdir()
-    (problem,) = sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE)
+    (problem,) = sharing_problems(NamespaceHosts(host_disks), NAS_DATASTORE).values()
     assert "oneadmin cannot write there on front: " in problem
 
 
 @needs_root
 def test_on_demand_datastore_that_is_not_mounted_yet_is_no_problem(host_disks: Path) -> None:
     store = SharedDatastore("nas", "/mnt/100", NAS_DATASTORE.nodes, on_demand=True)
-    assert sharing_problems(NamespaceHosts(host_disks), store) == []
+    assert sharing_problems(NamespaceHosts(host_disks), store) == {}
 
 
 def test_hosts_of_each_shared_datastore_are_read_from_oned(cloud: ModuleCloud) -> None:  # noqa: F811
@@ -134,7 +134,7 @@ def test_volume_group_is_named_after_the_id_of_the_system_datastore(cloud: Modul
 @needs_root
 def test_host_without_the_volume_group_or_disk_group_is_reported(host_disks: Path) -> None:
     """``foreign`` is a host of oned that is not a node of the site, so it is skipped."""
-    assert lvm_problems(NamespaceHosts(host_disks), "vg-one-101", ["kvm1", "foreign"]) == [
-        "kvm1 does not show oneadmin the volume group vg-one-101",
-        "kvm1 does not have oneadmin in the group disk",
-    ]
+    assert lvm_problems(NamespaceHosts(host_disks), "vg-one-101", ["kvm1", "foreign"]) == {
+        "kvm1": "kvm1 does not show oneadmin the volume group vg-one-101\n"
+        "kvm1 does not have oneadmin in the group disk"
+    }

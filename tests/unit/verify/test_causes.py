@@ -100,16 +100,15 @@ def test_helper_service_without_state_file_is_the_sites_fault():
 @pytest.mark.parametrize(
     ("fault", "expected"),
     [
-        ("it does not answer through the tunnel", Cause.OUTSIDE),
-        ("it gives an unknown answer", Cause.OUTSIDE),
+        ("{REMOTE_MARKER}it does not answer through the tunnel", Cause.OUTSIDE),
+        ("{REMOTE_MARKER}it gives an unknown answer", Cause.OUTSIDE),
         ("it reaches this node's ssh port through the tunnel", Cause.SITE),
     ],
 )
 def test_tunnel_fault_is_blamed_on_site_only_for_open_ssh_port(fault, expected):
     assert fault in tunnels.PROBE_SCRIPT.replace("\\'", "'")
-    assert (
-        failure_cause(tunnels.assert_sound, host_with_output(fault), {"b": "192.0.2.1"}) is expected
-    )
+    host = host_with_output(fault.format(REMOTE_MARKER=tunnels.REMOTE_MARKER))
+    assert failure_cause(tunnels.assert_sound, host, {"b": "192.0.2.1"}) is expected
 
 
 def test_unit_failing_for_outside_cause_does_not_hide_other_failed_units():

@@ -9,6 +9,8 @@ import socket
 import sys
 import threading
 
+#: Starts the line of a fault that is the far end's.
+REMOTE_MARKER = "[remote] "
 _PAYLOAD_SIZE = 4 << 20
 
 
@@ -27,12 +29,12 @@ def main() -> None:
         stream = connection.makefile("rb")
         ssh_state = stream.readline(99)
     except OSError as error:
-        print(f"it does not answer through the tunnel ({error})")
+        print(f"{REMOTE_MARKER}it does not answer through the tunnel ({error})")
         return
     if ssh_state == b"open\n":
         print("it reaches this node's ssh port through the tunnel")
     elif ssh_state != b"closed\n":
-        print("it gives an unknown answer")
+        print(f"{REMOTE_MARKER}it gives an unknown answer")
     threading.Thread(target=connection.sendall, args=(payload,), daemon=True).start()
     try:
         is_echoed = stream.read(len(payload)) == payload

@@ -22,8 +22,8 @@ from ..vms import ACTIVE, FAILURES, RUNNING, UNKNOWN
 
 DEFAULT_TIMEOUT_S = 1800
 PAUSE_S = 5.0
-#: Prefix of each progress line. b2ct searches Ansible's output for it.
-WAITING = "waiting before oned stops"
+#: Marks a line of Ansible's output that b2ct shows while the task still runs.
+PROGRESS_MARKER = "[PROGRESS]: "
 #: LOCKED, DELETE, LOCKED_USED and LOCKED_USED_PERS (include/Image.h). A clone's target is LOCKED.
 _BUSY_IMAGE_STATES = (4, 7, 9, 10)
 #: LOCKED (include/MarketPlaceApp.h).
@@ -170,7 +170,7 @@ def wait(
                 " see docs/core/operate-the-site.md, Wait for transfers",
             )
         if listing != last_listing:
-            show_progress(f"{WAITING}, up to {remaining_s:.0f} s: {listing}")
+            show_progress(f"waiting before oned stops, up to {remaining_s:.0f} s: {listing}")
             last_listing = listing
         time.sleep(min(PAUSE_S, remaining_s))
 
