@@ -17,17 +17,11 @@ from b2ct.load import SITE_FILE, VaultOptions, load_site
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family
 from b2ct.model.marks import BARE_LETTER
-from b2ct.new import (
-    FIELDS,
-    FIRST_ANSWERS,
-    Field,
-    WorkstationDefaults,
-    check_answers,
-    read_defaults,
-    write_site,
-)
-from b2ct.new.answers import OPTIONS, Answers
+from b2ct.new.answers import FIELDS, FIRST_ANSWERS, OPTIONS, Answers, check_answers
+from b2ct.new.defaults import WorkstationDefaults, read_defaults
+from b2ct.new.field import Field
 from b2ct.new.vault import CHAP
+from b2ct.new.write import write_site
 
 #: Only root can open a USB key's device, and sudo does not search the admin's PATH.
 _AS_ROOT = 'sudo "$(command -v b2ct)"'

@@ -69,6 +69,4 @@ def install(unfinished_file: Path) -> None:
     if unfinished_by_host and not ansible_patches.mark_changed(
         partial(counts_as_changed, unfinished_by_host)
     ):
-        os.environ["B2CT_CATCH_UP"] = str(
-            unfinished_file
-        )  # for the callback plugin b2ct.cloud.catch_up
+        os.environ["B2CT_CATCH_UP"] = str(unfinished_file)  # for the callback b2ct.cloud.catch_up

@@ -7,10 +7,9 @@ import unicodedata
 from ipaddress import IPv4Address, IPv6Address, ip_interface
 from typing import Final
 
-from pydantic import TypeAdapter, ValidationError
-
 from b2ct.model import Role
 from b2ct.model.types import HostName, Mac
+from b2ct.new.field import fits_type
 from b2ct.shared.node.user_text import printable
 
 #: Placeholder for a formula whose result is not stored in the workbook.
@@ -25,6 +24,8 @@ _MAC: Final = re.compile(
     r"(?<![\w:-])(?:X{1,2}(?::X{1,2}){5}|XX([. -])XX(?:\1XX){4}|X{4}([.: -])X{4}\2X{4}"
     r"|X{6}[:-]X{6}|(?:0x)?X{12})(?![\w:-])".replace("X", "[0-9A-Fa-f]")
 )
+_check_mac: Final = fits_type(Mac)
+_check_host_name: Final = fits_type(HostName)
 _ROLE_SYNONYMS: Final = {
     Role.CONTROL: "control|controller|control node|front ?-?end",
     Role.HYPERVISOR: "hypervisor|compute|compute node|kvm|kvm host",
@@ -104,7 +105,7 @@ def read_mac(cell: str) -> str:
         cell = ":".join(re.findall("..", digits))
     if set(cell) == {"0", ":"}:
         raise ValueError(f"{cell} is not the MAC address of a NIC; enter it, or empty the cell")
-    return _validate(_MAC_TYPE, cell)
+    return _check_mac(cell)
 
 
 def read_serial(cell: str) -> str:
@@ -118,7 +119,7 @@ def read_serial(cell: str) -> str:
 
 def read_node(cell: str, domain: str) -> str:
     """Return the short name of a host in lower case."""
-    return _validate(_NAME_TYPE, read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
+    return _check_host_name(read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
 
 
 def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
@@ -141,15 +142,3 @@ def read_roles(cell: str) -> tuple[Role, ...]:
     if not roles or re.search(r"\w", unparsed.replace(" and ", "")):
         raise ValueError(f"{cell!r} is not a role; write {', '.join(Role)}, or several of them")
     return tuple(roles)
-
-
-_MAC_TYPE: Final = TypeAdapter[str](Mac)
-_NAME_TYPE: Final = TypeAdapter[str](HostName)
-
-
-def _validate(adapter: TypeAdapter[str], cell: str) -> str:
-    """Validate a cell with pydantic; raise a plain ValueError with the first message."""
-    try:
-        return adapter.validate_python(cell)
-    except ValidationError as error:
-        raise ValueError(error.errors()[0]["msg"].removeprefix("Value error, ")) from None

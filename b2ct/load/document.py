@@ -8,21 +8,13 @@ Anchors, aliases and merge keys work as in YAML 1.1.
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 import yaml
-from yaml.events import (
-    AliasEvent,
-    DocumentStartEvent,
-    MappingEndEvent,
-    MappingStartEvent,
-    ScalarEvent,
-    SequenceEndEvent,
-    SequenceStartEvent,
-)
 
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import Note, Problem, ProblemsError
@@ -40,6 +32,7 @@ from b2ct.load.text import (
 
 #: The maximum number of values in a file, after its aliases and merge keys are expanded.
 MAX_VALUES: Final = 1_000_000
+_RESOLVER: Final[Any] = yaml.resolver.Resolver()
 _MERGE_KEY: Final = "<<"
 _CORE_TAG_PREFIX: Final = "tag:yaml.org,2002:"
 _CONVERTED_TAGS: Final = frozenset(
@@ -117,12 +110,6 @@ class Document:
         return self._commas.get(id(mapping), {})
 
 
-class _AbortParsing(Exception):  # noqa: N818 - ends the parsing
-    def __init__(self, problem: Problem) -> None:
-        super().__init__(problem.message)
-        self.problem = problem
-
-
 @dataclass(slots=True, eq=False)
 class _OpenContainer:
     """A mapping or list whose end the parser has not reached yet."""
@@ -134,7 +121,7 @@ class _OpenContainer:
     lines: dict[str | int, int] = field(default_factory=dict)
     key: str | None = None
     key_line: int = 0
-    key_event: ScalarEvent | None = None
+    key_event: yaml.ScalarEvent | None = None
     size: int = 1
     is_merge_key: bool = False
     merge_sources: list[Any] = field(default_factory=list)
@@ -147,32 +134,19 @@ class _OpenContainer:
         return self.key is None and type(self.container) is dict
 
 
-class _ScalarConverter:
-    """Converts scalars as YAML 1.1 does, with a cache, because the same values recur often."""
+@functools.lru_cache(1 << 16)  # the same values recur often
+def _plain_value(text: str) -> Any:  # noqa: ANN401 - raw YAML scalar
+    """Return the value of an unquoted scalar in YAML 1.1; dates and the like stay text."""
+    tag = _RESOLVER.resolve(yaml.ScalarNode, text, (True, False))
+    return _tagged_value(tag, text) if tag in _CONVERTED_TAGS else text
 
-    def __init__(self) -> None:
-        self._resolver: Any = yaml.resolver.Resolver()
-        self._constructor = yaml.constructor.SafeConstructor()
-        self._cache: dict[str, Any] = {}
 
-    def plain(self, text: str) -> Any:  # noqa: ANN401 - raw YAML scalar
-        """Return the value of an unquoted scalar; dates and the like stay text."""
-        try:
-            return self._cache[text]
-        except KeyError:
-            tag = self._resolver.resolve(yaml.ScalarNode, text, (True, False))
-            value = self._cache[text] = self.tagged(tag, text) if tag in _CONVERTED_TAGS else text
-            return value
-
-    def tagged(self, tag: str, text: str) -> Any:  # noqa: ANN401 - raw YAML scalar
-        """Return the value of a scalar with one of YAML's number, boolean or null tags."""
-        construct = getattr(
-            self._constructor, f"construct_yaml_{tag.removeprefix(_CORE_TAG_PREFIX)}"
-        )
-        try:
-            return construct(yaml.ScalarNode(tag, text))
-        except (ValueError, KeyError, OverflowError, IndexError):
-            return text  # such as a number of 5,000 digits
+def _tagged_value(tag: str, text: str) -> Any:  # noqa: ANN401 - raw YAML scalar
+    """Return the value of a scalar with one of YAML's number, boolean or null tags."""
+    try:
+        return yaml.constructor.SafeConstructor().construct_object(yaml.ScalarNode(tag, text))
+    except (ValueError, KeyError, OverflowError, IndexError):
+        return text  # such as a number of 5,000 digits
 
 
 def _line_number(event: yaml.Event) -> int:
@@ -189,7 +163,6 @@ class _DocumentBuilder:
         self.anchor_texts: dict[str, str] = {}
         self.file = file
         self.tags = tags
-        self.scalars = _ScalarConverter()
         self.problems: list[Problem] = []
         self.lines: dict[int, dict[str | int, int]] = {}
         self.raw: dict[int, dict[str | int, str]] = {}
@@ -203,18 +176,16 @@ class _DocumentBuilder:
 
     def add_problem(
         self, line: int, message: str, hint: str = "", *, quotes_values: bool | None = None
-    ) -> Problem:
-        problem = Problem(self.file, line, message, hint, quotes_values)
-        self.problems.append(problem)
-        return problem
+    ) -> None:
+        self.problems.append(Problem(self.file, line, message, hint, quotes_values))
 
-    def fatal_problem(self, line: int, message: str, hint: str = "") -> _AbortParsing:
-        """Record a problem, and return the exception that aborts the parsing."""
-        return _AbortParsing(self.add_problem(line, message, hint))
+    def fatal_problem(self, line: int, message: str, hint: str = "") -> ProblemsError:
+        """Return the error that ends the parsing, with this problem and the earlier ones."""
+        return ProblemsError([*self.problems, Problem(self.file, line, message, hint)])
 
     # -- event handlers
 
-    def on_scalar(self, event: ScalarEvent) -> None:
+    def on_scalar(self, event: yaml.ScalarEvent) -> None:
         """Add a YAML scalar to the innermost open mapping or list (``frame``), as key or value.
 
         Common typing errors are repaired, so that parsing can go on. Curly quotes and a missing
@@ -248,7 +219,7 @@ class _DocumentBuilder:
                     self.add_problem(line, message, f"write '{name}: …'", quotes_values=True)
                 frame.key, text = name, value_text.strip()
         if is_plain:
-            value = self.scalars.plain(text)
+            value = _plain_value(text)
         elif event.tag is not None and event.tag not in _TEXT_TAGS:
             value = self._tagged_scalar(event.tag, text, line)
         if event.anchor:
@@ -284,7 +255,7 @@ class _DocumentBuilder:
     def _tagged_scalar(self, tag: str, text: str, line: int) -> Any:  # noqa: ANN401
         """Return the value of a scalar with an explicit tag; report an unsupported tag."""
         if tag in _CONVERTED_TAGS:
-            return self.scalars.tagged(tag, text)
+            return _tagged_value(tag, text)
         if tag in self.tags:
             return self.tags[tag](text)
         self._report_unsupported_tag(tag, line)
@@ -303,14 +274,12 @@ class _DocumentBuilder:
             message = f"the tag {short_tag!r} is not supported here"
             self.add_problem(line, message, hint, quotes_values=True)
 
-    def on_container_start(self, event: MappingStartEvent | SequenceStartEvent) -> None:
+    def on_container_start(self, event: yaml.MappingStartEvent | yaml.SequenceStartEvent) -> None:
         """Open a new mapping or list, unless it is nested too deeply."""
         line = _line_number(event)
-        is_mapping = isinstance(event, MappingStartEvent)
-        if event.tag and event.tag not in (
-            "!",
-            f"{_CORE_TAG_PREFIX}{'map' if is_mapping else 'seq'}",
-        ):
+        is_mapping = isinstance(event, yaml.MappingStartEvent)
+        own_tag = _CORE_TAG_PREFIX + ("map" if is_mapping else "seq")
+        if event.tag and event.tag not in ("!", own_tag):
             self._report_unsupported_tag(event.tag, line)
         if len(self.open_frames) >= MAX_DEPTH:
             raise self.fatal_problem(line, *TOO_DEEP_PROBLEM)
@@ -342,26 +311,24 @@ class _DocumentBuilder:
         else:
             self._add_value(container, frame.line)
 
-    def on_alias(self, event: AliasEvent) -> None:
+    def on_alias(self, event: yaml.AliasEvent) -> None:
         """Use an anchor's value as the next key or value; refuse unknown or cyclic aliases."""
         line = _line_number(event)
-        # self is the sentinel for an unknown anchor, because None is a valid value.
-        target = self.anchors.get(str(event.anchor), self)
-        if target is self:
+        anchor = str(event.anchor)
+        if anchor not in self.anchors:
             raise self.fatal_problem(
-                line, f"*{event.anchor} is used, but &{event.anchor} is not defined before it"
+                line, f"*{anchor} is used, but &{anchor} is not defined before it"
             )
+        target = self.anchors[anchor]
         if isinstance(target, _OpenContainer):
-            raise self.fatal_problem(
-                line, f"*{event.anchor} refers to the value that it is part of"
-            )
+            raise self.fatal_problem(line, f"*{anchor} refers to the value that it is part of")
         frame = self.open_frames[-1] if self.open_frames else None
         if frame is not None and frame.expects_key:
             self._set_key(frame, str(target), line)
             return
         self._count_expansion(self.sizes.get(id(target), 1), line)
         is_scalar = not isinstance(target, dict | list)
-        self._add_value(target, line, self.anchor_texts[str(event.anchor)] if is_scalar else "")
+        self._add_value(target, line, self.anchor_texts[anchor] if is_scalar else "")
 
     # -- adding values to their containers
 
@@ -458,7 +425,7 @@ class _DocumentBuilder:
                 "describe identical servers once, under hardware:",
             )
 
-    def on_document_start(self, event: DocumentStartEvent) -> None:
+    def on_document_start(self, event: yaml.DocumentStartEvent) -> None:
         """Refuse a second YAML document in the file."""
         self.document_count += 1
         if self.document_count > 1:
@@ -478,22 +445,19 @@ def parse(text: str, file: str, tags: Mapping[str, TagReader] | None = None) -> 
     """
     builder = _DocumentBuilder(text, file, tags or {})
     handlers: dict[type, Callable[[Any], None]] = {
-        ScalarEvent: builder.on_scalar,
-        MappingStartEvent: builder.on_container_start,
-        SequenceStartEvent: builder.on_container_start,
-        AliasEvent: builder.on_alias,
-        DocumentStartEvent: builder.on_document_start,
-        MappingEndEvent: lambda _event: builder.on_container_end(),
-        SequenceEndEvent: lambda _event: builder.on_container_end(),
+        yaml.ScalarEvent: builder.on_scalar,
+        yaml.MappingStartEvent: builder.on_container_start,
+        yaml.SequenceStartEvent: builder.on_container_start,
+        yaml.AliasEvent: builder.on_alias,
+        yaml.DocumentStartEvent: builder.on_document_start,
+        yaml.MappingEndEvent: lambda _event: builder.on_container_end(),
+        yaml.SequenceEndEvent: lambda _event: builder.on_container_end(),
     }
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
         for event in yaml.parse(text, Loader=loader):
-            handler = handlers.get(type(event))
-            if handler is not None:
+            if handler := handlers.get(type(event)):
                 handler(event)
-    except _AbortParsing:
-        raise ProblemsError(builder.problems) from None
     except yaml.YAMLError as error:
         raise ProblemsError([*builder.problems, *syntax_problems(error, text, file)]) from None
     except RecursionError:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, get_origin
 
 from pydantic import BaseModel
@@ -30,6 +30,17 @@ _NUMBER_TYPES = frozenset(
 )
 _BOOL_TYPES = frozenset({"bool_type", "bool_parsing"})
 _BOOLEAN_SPELLINGS = ("true", "yes", "on", "false", "no", "off")
+#: For pydantic's error types: the message about the value, and the hint with the violated limit.
+_CONSTRAINT_TEXTS = {
+    "ip_v4_address": ("{} is not an IPv4 address", "write it like 10.20.0.11"),
+    "greater_than_equal": ("{} is too small", "the minimum is {ge}"),
+    "greater_than": ("{} is too small", "write more than {gt:g}"),
+    "less_than_equal": ("{} is too large", "the maximum is {le}"),
+    "less_than": ("{} is too large", "write less than {lt:g}"),
+    "too_long": ("has too many entries", "give {max_length} at most"),
+    "string_too_short": ("is empty", "give a value"),
+    "string_too_long": ("{} is too long", "{max_length} characters at most"),
+}
 _MAX_LISTED_KEYS = 30
 _GENERAL_SECTIONS = ("site", "install", "opennebula", "node_defaults")
 _hardware_or_node_path = "hardware.<name>.{0} or nodes.<name>.{0}".format
@@ -451,43 +462,15 @@ def _explain_constraint(
     """Return (message, hint) for a non-boolean, or a violated range, length or pattern."""
     if error_type in _BOOL_TYPES:
         return f"{value_text} is neither true nor false", "write true or false"
-    describers: dict[str, Callable[[], tuple[str, str]]] = {
-        "string_pattern_mismatch": lambda: (
-            f"{value_text} is not valid",
-            f"write {PATTERNS[context['pattern']]}",
-        ),
-        "ip_v4_address": lambda: (
-            f"{value_text} is not an IPv4 address",
-            "write it like 10.20.0.11",
-        ),
-        "too_short": lambda: (
-            f"has {context['actual_length'] or 'no'} entries",
-            f"give at least {context['min_length']}",
-        ),
-        "greater_than_equal": lambda: (
-            f"{value_text} is too small",
-            f"the minimum is {context['ge']}",
-        ),
-        "greater_than": lambda: (
-            f"{value_text} is too small",
-            f"write more than {context['gt']:g}",
-        ),
-        "less_than": lambda: (f"{value_text} is too large", f"write less than {context['lt']:g}"),
-        "too_long": lambda: ("has too many entries", f"give {context['max_length']} at most"),
-        "string_too_short": lambda: ("is empty", "give a value"),
-        "less_than_equal": lambda: (
-            f"{value_text} is too large",
-            f"the maximum is {context['le']}",
-        ),
-        "string_too_long": lambda: (
-            f"{value_text} is too long",
-            f"{context['max_length']} characters at most",
-        ),
-    }
-    describe = describers.get(error_type)
-    if describe is None:
+    if error_type == "string_pattern_mismatch":
+        return f"{value_text} is not valid", f"write {PATTERNS[context['pattern']]}"
+    if error_type == "too_short":
+        count = context["actual_length"] or "no"
+        return f"has {count} entries", f"give at least {context['min_length']}"
+    if error_type not in _CONSTRAINT_TEXTS:
         return f"{value_text} is not valid here", "see docs/reference/the-site-file.md"
-    return describe()
+    message, hint = _CONSTRAINT_TEXTS[error_type]
+    return message.format(value_text), hint.format_map(context)
 
 
 def _explain_not_text(

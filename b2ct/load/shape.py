@@ -14,6 +14,7 @@ from pydantic.fields import FieldInfo
 from b2ct.model import Site
 
 _Mark = TypeVar("_Mark")
+_adapter = functools.cache(TypeAdapter)
 
 
 def alternatives(annotation: Any) -> Iterator[Any]:  # noqa: ANN401 - a type
@@ -93,11 +94,6 @@ def accepts(annotation: Any, value: object) -> bool:  # noqa: ANN401 - a type
     except ValidationError:
         return False
     return True
-
-
-@functools.cache
-def _adapter(annotation: Any) -> TypeAdapter[Any]:  # noqa: ANN401 - a type
-    return TypeAdapter(annotation)
 
 
 def type_at(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import islice
 from typing import Final
 
 import yaml
@@ -13,6 +14,7 @@ from b2ct.errors import Problem, ProblemsError
 _FORBIDDEN_CHARACTER: Final = re.compile(
     "[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]"
 )
+_MAX_PROBLEMS: Final = 20
 #: Splits a text into the lines that libyaml counts, each with its end.
 LINE_END: Final = re.compile(r"(?<=[\n\x85\u2028\u2029])|(?<=\r)(?!\n)")
 
@@ -30,19 +32,10 @@ def decode(raw: bytes, file: str) -> str:
             [Problem(file, line, f"byte 0x{byte:02x} is not UTF-8", "save the file as UTF-8")]
         ) from None
     problems = []
-    for match in _FORBIDDEN_CHARACTER.finditer(text):
+    for match in islice(_FORBIDDEN_CHARACTER.finditer(text), _MAX_PROBLEMS):
         line = text.count("\n", 0, match.start()) + 1
-        code_point = f"U+{ord(match[0]):04X}"
-        problems.append(
-            Problem(
-                file,
-                line,
-                f"control character {code_point} is not allowed in text",
-                "remove it from this line",
-            )
-        )
-        if len(problems) == 20:
-            break
+        message = f"control character U+{ord(match[0]):04X} is not allowed in text"
+        problems.append(Problem(file, line, message, "remove it from this line"))
     if problems:
         raise ProblemsError(problems)
     return text
@@ -99,11 +92,9 @@ TOO_DEEP_PROBLEM: Final = (
 def syntax_problems(error: yaml.YAMLError, text: str, file: str) -> list[Problem]:
     """Return a problem for each line with a common mistake, or else one for the YAML error."""
     for pattern, message_and_hint in _COMMON_MISTAKES:
-        lines = [text.count("\n", 0, match.start()) + 1 for match in pattern.finditer(text)]
-        if lines:
-            return [
-                Problem(file, line, *message_and_hint, quotes_values=False) for line in lines[:20]
-            ]
+        matches = islice(pattern.finditer(text), _MAX_PROBLEMS)
+        if lines := [text.count("\n", 0, match.start()) + 1 for match in matches]:
+            return [Problem(file, line, *message_and_hint, quotes_values=False) for line in lines]
     context = getattr(error, "context", None)
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     line = mark.line + 1 if mark is not None else 0

@@ -100,14 +100,10 @@ def check_vault(
     raw = _read_if_exists(file)
     if raw is None:
         needed = needed_secrets(site) if site is not None else ()
-        missing_names = [
-            needed_secret.name
-            for needed_secret in needed
-            if not may_be_set_elsewhere(needed_secret, folder)
-        ]
+        missing = [secret.name for secret in needed if not may_be_set_elsewhere(secret, folder)]
         message = "does not exist, so root and the admins have no passwords"
-        if missing_names:
-            message += f", and b2ct deploy will need {' and '.join(missing_names)}"
+        if missing:
+            message += f", and b2ct deploy will need {' and '.join(missing)}"
         hint = "install media can be built without it; create it with: b2ct vault create"
         hint += f" {quoted(file)}"
         return (Note(str(file), 0, message, hint),)
@@ -118,14 +114,8 @@ def check_vault(
     if vault.failures and not vault.has_passwords:
         vault.decrypt(raw)  # raises with the reason
     if not vault.has_passwords:
-        return (
-            Note(
-                str(file),
-                0,
-                "its contents were not checked: no vault password is given",
-                PASSWORD_HINT,
-            ),
-        )
+        message = "its contents were not checked: no vault password is given"
+        return (Note(str(file), 0, message, PASSWORD_HINT),)
     if site is None:
         return ()
     document = _decrypt_document(raw, file, options or VaultOptions(), site)
@@ -224,17 +214,12 @@ def may_be_set_elsewhere(needed_secret: NeededSecret, folder: Path) -> bool:
     That is the case if a file there mentions the secret or a role variable that takes it, or is
     encrypted and cannot be searched.
     """
-    files = [
-        file
-        for subfolder in ("group_vars", "host_vars")
-        for file in (folder / subfolder).rglob("*")
-        if file.is_file()
-    ]
     names = [name.encode() for name in (needed_secret.name, *needed_secret.variables)]
-    for file in files:
-        raw = file.read_bytes()
-        if raw.startswith(VAULT_HEADER) or any(name in raw for name in names):
-            return True
+    for subfolder in ("group_vars", "host_vars"):
+        for file in filter(Path.is_file, (folder / subfolder).rglob("*")):
+            raw = file.read_bytes()
+            if raw.startswith(VAULT_HEADER) or any(name in raw for name in names):
+                return True
     return False
 
 
@@ -286,9 +271,7 @@ def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site 
     file_name = str(file)
     if raw.lstrip().startswith(VAULT_HEADER):
         plaintext = Vault(options, file).decrypt(raw.strip())
-        needed_names = (
-            [needed_secret.name for needed_secret in needed_secrets(site)] if site else []
-        )
+        needed_names = [secret.name for secret in needed_secrets(site)] if site else []
         return parse_plaintext(plaintext, file, needed_names)
     vault: Vault | None = None
 
@@ -306,18 +289,13 @@ def _decrypt_document(raw: bytes, file: Path, options: VaultOptions, site: Site 
     refuse_newer_format(text, file_name, FORMAT_KEY)
     document = parse(text, file_name, {"!vault": decrypt})
     if vault is None and document.data is not None:
-        raise ProblemsError(
-            [
-                Problem(
-                    file_name,
-                    0,
-                    "is not encrypted",
-                    f"encrypt it with: b2ct vault encrypt {quoted(file)}",
-                )
-            ]
-        )
+        raise ProblemsError([Problem(file_name, 0, "is not encrypted", _encrypt_hint(file))])
     _refuse_plaintext_values(document, file)
     return document
+
+
+def _encrypt_hint(file: Path) -> str:
+    return f"encrypt it with: b2ct vault encrypt {quoted(file)}"
 
 
 def parse_plaintext(plaintext: bytes, file: Path, needed_names: Collection[str]) -> Document:
@@ -355,13 +333,9 @@ def _refuse_plaintext_values(document: Document, file: Path) -> None:
             for key, child in items:
                 walk(child, (*path, key))
         elif value is not None and not isinstance(value, _Decrypted):
+            message = f"the value of {'.'.join(map(str, path))} is not encrypted"
             problems.append(
-                Problem(
-                    document.file,
-                    document.line(path),
-                    f"the value of {'.'.join(str(step) for step in path)} is not encrypted",
-                    f"encrypt it with: b2ct vault encrypt {quoted(file)}",
-                )
+                Problem(document.file, document.line(path), message, _encrypt_hint(file))
             )
 
     for key, value in document.data.items():
@@ -412,27 +386,13 @@ def _parse_secrets(document: Document, site: Site) -> Secrets:
     """
     data = document.data if document.data is not None else {}
     if not isinstance(data, dict):
-        raise ProblemsError(
-            [
-                Problem(
-                    document.file,
-                    1,
-                    "this is not a mapping of variables",
-                    f"begin with '{ROOT_PASSWORD}: …'",
-                )
-            ]
-        )
+        message = "this is not a mapping of variables"
+        hint = f"begin with '{ROOT_PASSWORD}: …'"
+        raise ProblemsError([Problem(document.file, 1, message, hint)])
     reader = _PasswordReader(document)
     reader.problems += [*document.problems, *_secrets_in_script(data, site)]
-    root = reader.password(data[ROOT_PASSWORD], ROOT_PASSWORD) if ROOT_PASSWORD in data else None
-    bootloader = (
-        reader.password(data[BOOTLOADER_PASSWORD], BOOTLOADER_PASSWORD)
-        if BOOTLOADER_PASSWORD in data
-        else None
-    )
-    backup = (
-        reader.password(data[BACKUP_PASSWORD], BACKUP_PASSWORD) if BACKUP_PASSWORD in data else None
-    )
+    single_names = (ROOT_PASSWORD, BOOTLOADER_PASSWORD, BACKUP_PASSWORD)
+    passwords = {name: reader.password(data[name], name) for name in single_names if name in data}
     admins = _admin_passwords(data.get(ADMIN_PASSWORDS, {}), site, reader)
     for name in data:
         closest = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
@@ -444,15 +404,22 @@ def _parse_secrets(document: Document, site: Site) -> Secrets:
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {closest!r}?")
     if reader.problems:
         raise ProblemsError(reader.problems)
-    bmc_passwords = _passwords_by_node(data, BMC_PASSWORDS)
-    fence_passwords = _passwords_by_node(data, FENCE_PASSWORDS)
-    oneadmin = data.get("vault_oneadmin_password")
-    oneadmin = SecretStr(str(oneadmin)) if isinstance(oneadmin, str) else None
-    vpn = data.get(VPN_KEY)
     return Secrets(
-        site.site.name, root, admins, bootloader, bmc_passwords, fence_passwords, backup, oneadmin,
-        SecretStr(vpn) if isinstance(vpn, str) else None, tuple(reader.weak_logins),
-    )  # fmt: skip
+        site.site.name,
+        root_password=passwords.get(ROOT_PASSWORD),
+        admin_passwords=admins,
+        bootloader_password=passwords.get(BOOTLOADER_PASSWORD),
+        bmc_passwords=_passwords_by_node(data, BMC_PASSWORDS),
+        fence_passwords=_passwords_by_node(data, FENCE_PASSWORDS),
+        backup_password=passwords.get(BACKUP_PASSWORD),
+        oneadmin_password=_as_secret(data.get("vault_oneadmin_password")),
+        vpn_key=_as_secret(data.get(VPN_KEY)),
+        weak_logins=tuple(reader.weak_logins),
+    )
+
+
+def _as_secret(value: object) -> SecretStr | None:
+    return SecretStr(str(value)) if isinstance(value, str) else None
 
 
 def _passwords_by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:

@@ -65,8 +65,10 @@ class Vault:
         sources: Sequence[tuple[str, str]] | None = None,
     ) -> None:
         self._file = file
-        self._failures: list[str] = []
-        self._secrets = self._load_passwords(
+        #: The reasons why vault passwords could not be read.
+        self.failures: list[str] = []
+        #: Ansible's own pairs of vault ID and secret, in order.
+        self.passwords = self._load_passwords(
             options, _password_sources(options) if sources is None else sources, is_new=is_new
         )
 
@@ -74,30 +76,20 @@ class Vault:
     def of(cls, key: VaultKey, file: Path) -> Vault:
         """Return a vault that has only this password."""
         vault = cls(VaultOptions(), file, sources=())
-        vault._secrets.append((key.vault_id, key.secret))
+        vault.passwords.append((key.vault_id, key.secret))
         return vault
 
     @property
     def has_passwords(self) -> bool:
         """Whether any password was found."""
-        return bool(self._secrets)
-
-    @property
-    def passwords(self) -> tuple[tuple[str, Any], ...]:
-        """The passwords as Ansible's own pairs of identity and secret, in order."""
-        return tuple(self._secrets)
-
-    @property
-    def failures(self) -> tuple[str, ...]:
-        """The reasons why vault passwords could not be read."""
-        return tuple(self._failures)
+        return bool(self.passwords)
 
     def decrypt(self, ciphertext: bytes) -> bytes:
         """Decrypt vault data; on failure, raise with a hint on how to give the password."""
         from ansible.errors import AnsibleError
         from ansible.parsing.vault import AnsibleVaultFormatError
 
-        if not self._secrets:
+        if not self.passwords:
             raise self._error("is encrypted and no vault password is given", self._password_hint())
         try:
             plaintext: bytes = self._vault_lib().decrypt(ciphertext)
@@ -113,9 +105,9 @@ class Vault:
 
     def first_key(self) -> VaultKey:
         """Return the password for a new file: the first, unless Ansible's settings name its ID."""
-        if not self._secrets:
+        if not self.passwords:
             raise B2ctError("no vault password is given", self._password_hint())
-        keys = [VaultKey(vault_id, secret) for vault_id, secret in self._secrets]
+        keys = [VaultKey(vault_id, secret) for vault_id, secret in self.passwords]
         preferred_id = _setting("DEFAULT_VAULT_ENCRYPT_IDENTITY")
         return next((key for key in keys if key.vault_id == preferred_id), keys[0])
 
@@ -130,7 +122,7 @@ class Vault:
 
     def _password_hint(self) -> str:
         """Return why the passwords could not be read, or else how to give one."""
-        return "; ".join(self._failures) or PASSWORD_HINT
+        return "; ".join(self.failures) or PASSWORD_HINT
 
     def _error(self, message: str, hint: str) -> ProblemsError:
         return ProblemsError([Problem(str(self._file), 0, message, hint)])
@@ -138,7 +130,7 @@ class Vault:
     def _vault_lib(self) -> VaultLib:
         from ansible.parsing.vault import VaultLib
 
-        return VaultLib(secrets=self._secrets)
+        return VaultLib(secrets=self.passwords)
 
     def _load_passwords(
         self, options: VaultOptions, sources: Sequence[tuple[str, str]], *, is_new: bool
@@ -163,7 +155,7 @@ class Vault:
                 if is_prompt:
                     options.typed[vault_id] = secret
             except (AnsibleError, OSError, EOFError) as error:
-                self._failures.append(str(error).rstrip("."))
+                self.failures.append(str(error).rstrip("."))
                 continue
             secrets.append((vault_id or default_id, secret))
             loader.set_vault_secrets(secrets)

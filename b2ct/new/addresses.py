@@ -11,10 +11,8 @@ from typing import Final
 
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model.networks.addresses import expand_range
-from b2ct.new.field import answer_values
+from b2ct.new.field import NONE, answer_values
 
-#: The answer for a site without a VM range.
-NO_RANGE: Final = "none"
 #: Candidates for a private VM network, used if the admin has no address range for VMs.
 _PRIVATE_SUBNETS: Final = tuple(
     map(IPv4Network, ("10.213.0.0/22", "172.28.0.0/22", "192.168.212.0/22"))
@@ -70,35 +68,30 @@ def parse_range(text: str) -> VmRange | None:
 
     :raises ValueError: with the problem and what to write instead.
     """
-    if text.lower() == NO_RANGE:
+    if text.lower() == NONE:
         return None
     try:
         first, last = (IPv4Address(part) for part in expand_range(text, 4).values())
     except ValueError:
         raise ValueError(
             f"{text!r} is not a range; write the first and the last address, such as"
-            f" 10.20.0.200-10.20.0.249, or {NO_RANGE}"
+            f" 10.20.0.200-10.20.0.249, or {NONE}"
         ) from None
     if first > last:
         raise ValueError(f"{text} ends before it starts; swap the two addresses")
     return VmRange(first, last)
 
 
-def plan_nodes(
-    subnet: IPv4Network,
-    used: Collection[IPv4Address],
-    vm_range: VmRange | None,
-    controls: int,
-    hypervisors: int,
-) -> AddressPlan | None:
+def _plan_nodes(answers: Mapping[str, str], vm_range: VmRange | None) -> AddressPlan | None:
     """Choose a free address for each node; return None if the subnet has too few.
 
     Control nodes get addresses from .11 on, hypervisors from .21 on. An HA pair also gets a VIP,
     from .5 on.
-
-    :param used: addresses that the nodes cannot have, besides those of virtual machines.
     """
-    taken = {*used, *_network_and_broadcast(subnet)}
+    subnet = IPv4Network(answers["subnet"])
+    controls = int(answers["controls"])
+    hypervisors = int(answers["hypervisors"])
+    taken = _used_addresses(answers) | _network_and_broadcast(subnet)
     free_count = (
         subnet.num_addresses - sum(candidate in subnet for candidate in taken) - len(vm_range or ())
     )
@@ -120,18 +113,12 @@ def plan_nodes(
 
     service_address = allocate(5) if controls > 1 else None
     hypervisor_base = max(20, 10 + controls)
-    node_specs = [
-        *(("control", number, 10 + number) for number in range(1, controls + 1)),
-        *(("hypervisor", number, hypervisor_base + number) for number in range(1, hypervisors + 1)),
-    ]
-    name_prefixes = {"control": "control", "hypervisor": "node"}
-    return AddressPlan(
-        service_address,
-        tuple(
-            NewNode(f"{name_prefixes[role]}{number}", role, allocate(offset))
-            for role, number, offset in node_specs
-        ),
-    )
+    nodes = []
+    for number in range(1, controls + 1):
+        nodes.append(NewNode(f"control{number}", "control", allocate(10 + number)))
+    for number in range(1, hypervisors + 1):
+        nodes.append(NewNode(f"node{number}", "hypervisor", allocate(hypervisor_base + number)))
+    return AddressPlan(service_address, tuple(nodes))
 
 
 @dataclass(frozen=True)
@@ -171,21 +158,20 @@ def free_ha_subnet(answers: Mapping[str, str]) -> str:
 
 def _is_subnet_free(subnet: IPv4Network, answers: Mapping[str, str]) -> bool:
     """Return whether a subnet overlaps no subnet and no address in the answers."""
-    other_subnets = [
-        IPv4Network(text) for key in _SUBNET_KEYS for text in answer_values(answers, key)
-    ]
     has_device = any(address in subnet for address in _used_addresses(answers))
-    return not has_device and not any(map(subnet.overlaps, other_subnets))
+    return not has_device and not any(map(subnet.overlaps, _subnets(answers, _SUBNET_KEYS)))
+
+
+def _subnets(answers: Mapping[str, str], keys: Collection[str]) -> list[IPv4Network]:
+    subnets: list[IPv4Network] = []
+    for key in keys:
+        subnets += map(IPv4Network, answer_values(answers, key))
+    return subnets
 
 
 def overlap_problem(answers: Mapping[str, str], key: str) -> str:
     """Return a message if a subnet in the answer ``key`` overlaps an earlier one, else ""."""
-    earlier_keys = _SUBNET_KEYS[: _SUBNET_KEYS.index(key)]
-    earlier = [
-        IPv4Network(text)
-        for earlier_key in earlier_keys
-        for text in answer_values(answers, earlier_key)
-    ]
+    earlier = _subnets(answers, _SUBNET_KEYS[: _SUBNET_KEYS.index(key)])
     for subnet in map(IPv4Network, answer_values(answers, key)):
         if overlapped := next(filter(subnet.overlaps, earlier), None):
             return f"{subnet} overlaps {overlapped}; give each network a subnet of its own"
@@ -250,11 +236,11 @@ def vm_range_problem(answers: Mapping[str, str]) -> str:
         problem = f"{vm_range} is not in {subnet}"
     elif conflicts:
         problem = f"{vm_range} contains {conflicts[0]}, which is not free"
-    elif _plan_from_answers(answers, None) and not _plan_from_answers(answers, vm_range):
+    elif _plan_nodes(answers, None) and not _plan_nodes(answers, vm_range):
         problem = f"{vm_range} leaves no addresses for the nodes"
     else:
         return ""
-    return f"{problem}; write free addresses, or {NO_RANGE}"
+    return f"{problem}; write free addresses, or {NONE}"
 
 
 def require_address_plan(answers: Mapping[str, str]) -> AddressPlan:
@@ -262,23 +248,12 @@ def require_address_plan(answers: Mapping[str, str]) -> AddressPlan:
 
     :raises ProblemsError: the subnet has too few addresses.
     """
-    plan = _plan_from_answers(answers, parse_range(answers["vm_range"]))
+    plan = _plan_nodes(answers, parse_range(answers["vm_range"]))
     if plan is None:
         count = int(answers["controls"]) + int(answers["hypervisors"])
         problem = f"{answers['subnet']} has too few addresses for {count} nodes"
         raise ProblemsError([Problem("--subnet", 0, problem, "give a larger one")])
     return plan
-
-
-def _plan_from_answers(answers: Mapping[str, str], vm_range: VmRange | None) -> AddressPlan | None:
-    """Allocate the nodes' addresses outside a VM range; None if the subnet is too small."""
-    return plan_nodes(
-        IPv4Network(answers["subnet"]),
-        _used_addresses(answers),
-        vm_range,
-        int(answers["controls"]),
-        int(answers["hypervisors"]),
-    )
 
 
 def _network_and_broadcast(subnet: IPv4Network) -> set[IPv4Address]:
@@ -293,7 +268,8 @@ def _used_addresses(
     ``keys`` select the answers. Host names are skipped, and ports are ignored.
     """
     used = set()
-    for value in (value for key in keys for value in answers.get(key, "").split()):
-        with contextlib.suppress(ValueError):  # a host name, not an address
-            used.add(IPv4Address(value.partition(":")[0]))
+    for key in keys:
+        for value in answer_values(answers, key):
+            with contextlib.suppress(ValueError):  # a host name, not an address
+                used.add(IPv4Address(value.partition(":")[0]))
     return used

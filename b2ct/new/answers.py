@@ -16,7 +16,6 @@ from b2ct.model.nodes.public_keys import SshKey
 from b2ct.model.nodes.releases import release_hint
 from b2ct.model.types import DomainName, HostName, HostOrAddress, UserName
 from b2ct.new.addresses import (
-    NO_RANGE,
     AddressPlan,
     PrivateNetwork,
     VmRange,
@@ -189,7 +188,7 @@ def _one_of(noun: str, get_choices: Callable[[], frozenset[str]], suffix: str = 
 
 def _check_vm_range(text: str) -> str:
     """Validate and normalize an address range for VMs, or ``none``."""
-    return str(parse_range(text) or NO_RANGE)
+    return str(parse_range(text) or NONE)
 
 
 def _default_gateway(workstation: WorkstationDefaults, answers: Mapping[str, str]) -> str:
@@ -372,12 +371,12 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "vm_range",
         "Address range for VMs, which no host or DHCP server uses;"
-        f" or '{NO_RANGE}' for a private network with NAT",
+        f" or '{NONE}' for a private network with NAT",
         "Address range for VMs on the service network, such as 10.20.0.200-10.20.0.249."
         " Nothing else may use it, including DHCP servers. Default:"
-        f" {NO_RANGE}, which gives VMs a private network behind a control node.",
+        f" {NONE}, which gives VMs a private network behind a control node.",
         _check_vm_range,
-        lambda workstation, answers: NO_RANGE,
+        lambda workstation, answers: NONE,
         vm_range_problem,
     ),
     Field(
@@ -471,14 +470,10 @@ def check_answers(
     ]
     problems += _inapplicable_options(inapplicable, {problem.file for problem in problems})
     if not problems:
-        conflicts = {
-            field.option: field.conflict(answers).partition("; ") for field in applicable.values()
-        }
-        problems = [
-            Problem(option, 0, message, hint)
-            for option, (message, _, hint) in conflicts.items()
-            if message
-        ]
+        for field in applicable.values():
+            message, _, hint = field.conflict(answers).partition("; ")
+            if message:
+                problems.append(Problem(field.option, 0, message, hint))
     if problems:
         raise ProblemsError(problems)
     return Answers(

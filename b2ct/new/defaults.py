@@ -57,8 +57,7 @@ def _read_lines(path: Path) -> list[str]:
 
 def _workstation_domain() -> str:
     """Return the domain in the workstation's host name; "" if the name has no dot."""
-    _, dot, domain = socket.gethostname().partition(".")
-    return domain.lower() if dot else ""
+    return socket.gethostname().partition(".")[2].lower()
 
 
 def _admin_login() -> str:

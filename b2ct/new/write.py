@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 from importlib import resources
@@ -15,6 +14,7 @@ from b2ct.check.el import lacks_package
 from b2ct.check.nodes.sources import ELREPO
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, check_text
+from b2ct.load.edit import to_flow_yaml
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family, Release, ReleaseId
 from b2ct.model.clusters.cluster import CLUSTER_NAME_MAX
@@ -42,7 +42,7 @@ def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
         keep_trailing_newline=True,
         autoescape=False,  # noqa: S701 - YAML, quoted by the filter below
     )
-    environment.filters["yaml"] = _yaml_scalar
+    environment.filters["yaml"] = to_flow_yaml
     template = resources.files("b2ct.new").joinpath("site.yml.j2").read_text("utf-8")
     release = RELEASES[ReleaseId(answers.release)]
     return environment.from_string(template).render(
@@ -93,20 +93,6 @@ def write_site(
             vault_file.unlink()
         raise
     return tuple(written)
-
-
-def _yaml_scalar(text: str) -> str:
-    """Return a string as a YAML scalar, quoted only if YAML could misread it.
-
-    Ordinary words and IPv4 addresses stay unquoted, except for words that YAML reads as a boolean
-    or null.
-    """
-    if re.fullmatch(r"[A-Za-z][A-Za-z0-9_./@ +=-]*", text) and not text.endswith(" "):
-        is_plain = text.lower() not in {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
-        return text if is_plain else json.dumps(text)
-    if re.fullmatch(r"\d+\.\d+\.\d+\.\d+(?:/\d+)?", text):
-        return text
-    return json.dumps(text, ensure_ascii=False)
 
 
 def _volume_label(name: str) -> str:

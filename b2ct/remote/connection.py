@@ -118,7 +118,7 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         if not self._connection.local and process.returncode == _SSH_FAILED:
             raise NotReachableError(explain(stderr, self._connection.manual_ssh_command))
         if refusal := sudo_refusal(stderr):
-            raise NotReachableError(LoginFailure(*refusal))
+            raise NotReachableError(refusal)
         return self.result(
             process.returncode,
             command_line.encode(),

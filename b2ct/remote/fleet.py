@@ -14,7 +14,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from b2ct.errors import B2ctError, ProblemsError
+from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.load.variable_files import refuse_retired_names
 from b2ct.remote.connection import Connection
@@ -126,7 +126,7 @@ def select_hosts(
     if not hosts:
         raise B2ctError(
             f"no host matches {limit!r}",
-            did_you_mean(limit or "", [*inventory.host_names(), *inventory.groups()]),
+            did_you_mean(limit or "", [*inventory.matching("all"), *inventory.groups()]),
         )
     passwords = tuple(
         (str(vault_id), bytes(secret.bytes)) for vault_id, secret in inventory.passwords
@@ -193,11 +193,8 @@ def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any]
     if vault.has_passwords and vault_file.is_file():
         raw = vault_file.read_bytes().strip()
         if raw.startswith(b"$ANSIBLE_VAULT;"):
-            try:
-                vault.decrypt(raw)
-            except ProblemsError as error:
-                raise error from None
-    return vault.passwords
+            vault.decrypt(raw)
+    return tuple(vault.passwords)
 
 
 def _unlock_inline_values(passwords: Iterable[tuple[str, Any]]) -> None:
@@ -249,9 +246,6 @@ class _AnsibleInventory:
 
         HostVars(self._inventory, self._variables, self._loader)  # registers with the manager
 
-    def host_names(self) -> list[str]:
-        return [str(host.name) for host in self._inventory.get_hosts("all")]
-
     def groups(self) -> dict[str, tuple[str, ...]]:
         """Return the host names of each inventory group."""
         return {
@@ -265,7 +259,7 @@ class _AnsibleInventory:
 
     def resolve_names(self, names: tuple[str, ...]) -> list[str]:
         """Expand host and group names to host names, in inventory order; by default all hosts."""
-        hosts = self.host_names()
+        hosts = self.matching("all")
         groups = self.groups()
         selected = set() if names else set(hosts)
         for name in names:

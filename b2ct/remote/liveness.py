@@ -16,6 +16,7 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
+from b2ct.remote.sudo import SudoRefusal
 from b2ct.shared.node.ssh_errors import LoginFailure
 
 FENCE_PROGRAM: Final = "/usr/local/sbin/b2ct-fence"
@@ -51,9 +52,11 @@ def liveness_of(result: CommandResult) -> Liveness:
     """
     failure = LoginFailure.of(result.error)
     reason = failure.reason
+    if not reason or isinstance(failure, SudoRefusal):
+        return Liveness.ALIVE
     if _PORT_FORWARDER_ERROR.search(reason) or failure.at_jump_host:
         return Liveness.UNKNOWN
-    return Liveness.ALIVE if not reason or _ERRORS_OF_LIVE_NODE.search(reason) else Liveness.UNKNOWN
+    return Liveness.ALIVE if _ERRORS_OF_LIVE_NODE.search(reason) else Liveness.UNKNOWN
 
 
 def check_liveness(

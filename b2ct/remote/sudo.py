@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
+from b2ct.shared.node.ssh_errors import LoginFailure
+
 #: The line that separates the password from the command's own input.
 _INPUT_MARKER: Final = "b2ct: input"
+
+
+class SudoRefusal(LoginFailure):
+    """The login has worked, so the node is running, but sudo has refused."""
 
 
 def sudo(command: str, password: str | None) -> tuple[list[str], str]:
@@ -28,10 +34,11 @@ def sudo_reader(command: str, password: str | None) -> tuple[list[str], str]:
     return argv, f"{stdin}{_INPUT_MARKER}\n"
 
 
-def sudo_refusal(stderr: str) -> tuple[str, str] | None:
-    """Return a reason and a hint if stderr shows that sudo has refused; otherwise None."""
+def sudo_refusal(stderr: str) -> SudoRefusal | None:
+    """Return the failure if stderr shows that sudo has refused; otherwise None."""
     if "sudo: a password is required" in stderr:
-        return "sudo needs a password", "use -K, or set ansible_become_password"
+        return SudoRefusal("sudo needs a password", "use -K, or set ansible_become_password")
     if "incorrect password attempt" in stderr:
-        return "sudo refuses the password", "use -K with the account's password on this node"
+        hint = "use -K with the account's password on this node"
+        return SudoRefusal("sudo refuses the password", hint)
     return None

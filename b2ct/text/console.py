@@ -151,7 +151,7 @@ class ProgressPrinter:
             if is_new_activity or is_finished or now - self._printed_at >= _JSON_INTERVAL_S:
                 self._printed_at = now
                 event = {"event": "progress", "what": what, "done": done, "total": total}
-                self._write_line(json.dumps(event))
+                print(json.dumps(event), file=self._stream, flush=True)
         elif self._tty:
             if is_new_activity or is_finished or now - self._printed_at >= _TTY_INTERVAL_S:
                 self._printed_at = now
@@ -163,7 +163,7 @@ class ProgressPrinter:
             tenth = 10 * done // total if total else 0
             if now - self._started_at >= _LOG_DELAY_S and tenth > self._logged_tenth:
                 self._logged_tenth = tenth
-                self._write_line(self._format_progress(now, done, total))
+                print(self._format_progress(now, done, total), file=self._stream, flush=True)
 
     def _format_progress(self, now: float, done: int, total: int) -> str:
         """Return the progress line: activity, percentage or amount, rate and remaining time."""
@@ -186,13 +186,8 @@ class ProgressPrinter:
     def _format_amount(self, count: float) -> str:
         return f"{count:.0f} {self._unit}" if self._unit else human_size(count)
 
-    def _write_line(self, text: str) -> None:
-        self._stream.write(text + "\n")
-        self._stream.flush()
-
     def _close_line(self) -> None:
         """End the progress line on the terminal with a newline, if one is open."""
         if self._is_line_open:
-            self._stream.write("\n")
-            self._stream.flush()
+            print(file=self._stream, flush=True)
             self._is_line_open = False

@@ -16,7 +16,7 @@ class Redactor:
     """Replaces secrets in a text, also where JSON, YAML or repr escaped them."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        forms = {form for secret in secrets for form in _escaped_forms(secret)}
+        forms = set[str]().union(*map(forms_of, secrets))
         longest_first = sorted(forms, key=lambda form: (-len(form), form))
         self._pattern = re.compile("|".join(map(re.escape, longest_first))) if forms else None
 
@@ -25,12 +25,7 @@ class Redactor:
         return self._pattern.sub(HIDDEN, text) if self._pattern else text
 
 
-def forms_of(secret: str) -> set[str]:
-    """Return the texts that :class:`Redactor` replaces for a secret."""
-    return set(_escaped_forms(secret))
-
-
-def _escaped_forms(secret: str) -> Iterable[str]:
+def forms_of(secret: str) -> Iterable[str]:
     """Yield a secret and its parts, each plain and as JSON and ``repr`` would escape it."""
     # A multi-line secret, such as a key, may be logged line by line. The files of apt and dnf have
     # the password of user:password on a separate line.

@@ -61,9 +61,7 @@ def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
 
     :raises B2ctError: a file names no groups, or a name is unknown.
     """
-    site_checks = (
-        site_folder / SITE_CHECKS
-    ).resolve()  # pytest names each file by its absolute path
+    site_checks = (site_folder / SITE_CHECKS).resolve()  # pytest names files by absolute paths
     selected = select_areas(areas((BUILTIN_CHECKS, site_checks)), names)
     if not selected:
         raise B2ctError("no checks were found, so nothing would be verified")

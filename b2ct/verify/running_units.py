@@ -23,7 +23,6 @@ _PROPERTIES: Final = (
     "InactiveEnterTimestampMonotonic"
 )
 _HAS_VIP: Final = "HasVip=yes"
-_NOT_INSTALLED: Final = "is not installed"
 Properties = Mapping[str, str]
 
 
@@ -33,6 +32,7 @@ class StoppedUnit:
 
     name: str
     state: str
+    is_installed: bool = True
 
     @property
     def check(self) -> str:
@@ -42,7 +42,7 @@ class StoppedUnit:
     @property
     def awaits_deployment(self) -> bool:
         """Whether it is one of b2ct's own and missing, as on a node of an earlier release."""
-        return self.name.startswith("b2ct-") and self.state == _NOT_INSTALLED
+        return self.name.startswith("b2ct-") and not self.is_installed
 
     def __str__(self) -> str:
         return f"{self.name} {self.state}"
@@ -83,11 +83,7 @@ def stopped_units(site: Site, target: Target, output: str) -> list[StoppedUnit] 
         if _is_wanted(units[name], units)
     ]
     needed = {name: units.get(name, {}) for name in (*required, *helpers)}
-    return [
-        StoppedUnit(name, _stopped_state_text(unit))
-        for name, unit in needed.items()
-        if not _is_running(unit)
-    ]
+    return [_as_stopped(name, unit) for name, unit in needed.items() if not _is_running(unit)]
 
 
 def _is_running(unit: Properties) -> bool:
@@ -96,13 +92,12 @@ def _is_running(unit: Properties) -> bool:
     return unit.get("ActiveState") in {"active", "activating", "reloading"} and not is_restarting
 
 
-def _stopped_state_text(unit: Properties) -> str:
-    """Describe why a unit is not running, in a phrase such as ``is stopped``."""
+def _as_stopped(name: str, unit: Properties) -> StoppedUnit:
+    """Return a unit that is not running, with the reason."""
     if unit.get("LoadState", "not-found") == "not-found":
-        return _NOT_INSTALLED
-    if unit["ActiveState"] == "failed":
-        return "has failed"
-    return "keeps restarting" if unit["ActiveState"] == "activating" else "is stopped"
+        return StoppedUnit(name, "is not installed", is_installed=False)
+    states = {"failed": "has failed", "activating": "keeps restarting"}
+    return StoppedUnit(name, states.get(unit["ActiveState"], "is stopped"))
 
 
 def _is_wanted(unit: Properties, units: Mapping[str, Properties]) -> bool:

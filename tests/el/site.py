@@ -16,7 +16,7 @@ import yaml
 
 from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions, load_site
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.new import vault_text
+from b2ct.new.vault import vault_text
 from b2ct.system.ssh_keys import new_key, write_private
 
 EXAMPLE = Path(__file__).parents[2] / "inventories/example" / SITE_FILE

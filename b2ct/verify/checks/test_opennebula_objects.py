@@ -20,12 +20,7 @@ from b2ct.opennebula.vms.state import DRAINED, host_of
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.shared.node.bans import Bans
 from b2ct.shared.node.user_text import number_of
-from b2ct.shared.opennebula import (
-    conflicts,
-    lost,
-    quotas,
-    ranges,
-)
+from b2ct.shared.opennebula import conflicts, lost, quotas, ranges
 from b2ct.shared.opennebula.owned import permissions
 from b2ct.shared.opennebula.record import requested_ranges
 from b2ct.shared.opennebula.template import escaped_subject
@@ -126,7 +121,7 @@ def test_hosts_are_on(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
         found = []
         if element.findtext("STATE") == HOST_DISABLED and element.findtext(f"TEMPLATE/{DRAINED}"):
             warn(f"{spec['name']} is drained; b2ct node resume puts it back into service")
-        elif problem := _state_problem(spec, element):
+        elif problem := _host_problem(spec, element):
             found.append(f"{spec['name']} {problem}")
         found += _differences(spec, element, drivers=element.findtext("VM_MAD"))
         if found:
@@ -136,7 +131,7 @@ def test_hosts_are_on(cloud: CloudObjects, warn: Callable[[str], None]) -> None:
         raise CheckError("; ".join(problems), nodes=nodes)
 
 
-def _state_problem(spec: Mapping[str, Any], element: Element) -> str:
+def _host_problem(spec: Mapping[str, Any], element: Element) -> str:
     """Return why a host of oned is not in the state that its ``spec`` asks for, or ""."""
     state_by_status = {"disabled": HOST_DISABLED, "offline": HOST_OFFLINE}
     state = element.findtext("STATE", "")

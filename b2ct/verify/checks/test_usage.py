@@ -60,10 +60,9 @@ def test_counting(host: Host, status: Mapping[str, Any], warn: Callable[[str], N
 
 def test_cpu_time(status: Mapping[str, Any]) -> None:
     """The hypervisors report the CPU time of their VMs."""
-    non_reporting_hosts = ", ".join(status["silent"])
-    assert not non_reporting_hosts, (
-        f"none comes from {non_reporting_hosts}; as oneadmin, run onehost sync --force"
-    )
+    if silent := status["silent"]:
+        message = f"none comes from {', '.join(silent)}; as oneadmin, run onehost sync --force"
+        raise CheckError(message, nodes=silent)
 
 
 @pytest.mark.usefixtures("status")

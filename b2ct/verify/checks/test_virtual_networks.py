@@ -19,6 +19,7 @@ from b2ct.shared.opennebula.network_changes import (
     NetworkWiring,
 )
 from b2ct.verify import port_filter
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
@@ -126,13 +127,14 @@ def test_running_vms_have_rules(cloud: Record, job: Job) -> None:
     commands = {name: port_filter.QUERY for name in cloud["busy_hosts"] if name in hypervisors}
     with job.open(RemoteHosts, commands) as hosts:
         results = hosts.run_each(commands)
-    problems = []
+    problems = {}
     for name, result in results.items():
         if result.code:
-            problems.append(f"the rules of {name} cannot be read: {result.reason}")
-        else:
-            problems += [f"{name}: {text}" for text in port_filter.read_report(result.text)[0]]
-    assert not problems, "\n".join(problems)
+            problems[name] = f"the rules of {name} cannot be read: {result.reason}"
+        elif faults := port_filter.read_report(result.text)[0]:
+            problems[name] = "\n".join(f"{name}: {fault}" for fault in faults)
+    if problems:
+        raise CheckError("\n".join(problems.values()), nodes=problems)
 
 
 def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:

@@ -113,6 +113,24 @@ def test_failure_on_other_node_keeps_remedy_and_one_journal(site):
     assert node3_section.count("a line of the journal") == 1
 
 
+@pytest.mark.parametrize(
+    ("failure", "is_symptom"),
+    [
+        ('AssertionError("node2 is silent; replace it")', True),
+        ('CheckError("a peer is silent; replace it", nodes=["node2"])', True),
+        ('CheckError("node1, unlike node2, is silent; replace it", nodes=["node1"])', False),
+    ],
+)
+def test_failure_about_a_broken_node_is_a_symptom_on_any_node(site, failure, is_symptom):
+    """A site's own check may just name the node; the nodes that it states win over its text."""
+    checks = "from b2ct.verify.failure import CheckError\nGROUPS = ('control',)\n"
+    site.write(site.folder / "checks/test_peer.py", f"{checks}def test_peer(): raise {failure}\n")
+    break_node(site, "libvirt")
+    report = site.b2ct("verify", "control1", "node2", "--quiet", code=1).stdout
+    assert "is silent" in report
+    assert ("replace it" not in report) is is_symptom
+
+
 def test_wrong_workstation_clock_is_only_a_note(site):
     """All nodes agree on the time, so the three-hour difference is blamed on the workstation."""
     site.program(site.nodes / "bin/date", LATE_CLOCK)

@@ -24,7 +24,7 @@ from b2ct.errors import ProblemsError
 from b2ct.load import VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
 from b2ct.model.paths import DATASTORES
-from b2ct.new import WorkstationDefaults, read_defaults
+from b2ct.new.defaults import WorkstationDefaults, read_defaults
 from b2ct.schema import schema_text
 from tests.support.sites.new_command import (
     REQUIRED_OPTIONS,

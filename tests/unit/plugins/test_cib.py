@@ -183,6 +183,8 @@ def test_cluster_state_reports_offline_nodes_missing_resources_and_failures() ->
     state = parse_crm_mon(CRM_MON_XML)
     assert state.online == ("node1", "node2")
     assert state.running == {"fence-node1-1": ("node2",), "dlm": ("node1",)}
+    assert state.lacking((), ["node1", "node9"]) == {"node9"}
+    assert state.lacking(["other"], ["node1"]) == {"node1"}
     assert state.missing({"fence-node1-1": False, "dlm": True}, ["node1", "node2", "node3"]) == [
         "node3 is not in the cluster",
         "dlm does not run on node2, node3",

@@ -148,6 +148,19 @@ def test_alert_takes_cause_from_its_label_and_defaults_to_site(monkeypatch, labe
     assert failure_cause(test_monitoring.test_no_alert_is_raised, None, print) is expected
 
 
+@pytest.mark.parametrize(
+    ("labels", "nodes"),
+    [({}, {"control1"}), ({"node": "node3"}, {"node3"}), ({"datastore": "images"}, set())],
+)
+def test_alert_is_about_the_node_that_its_labels_name(monkeypatch, labels, nodes):
+    labels = {"alertname": "A", "host": "control1"} | labels
+    alert = {"state": "firing", "labels": labels, "annotations": {"summary": "node1"}}
+    monkeypatch.setattr(test_monitoring, "_query_prometheus", lambda *_: {"alerts": [alert]})
+    with pytest.raises(AssertionError) as failure:
+        test_monitoring.test_no_alert_is_raised(None, print)
+    assert failure.value.nodes == nodes
+
+
 def test_alert_for_unit_that_site_does_not_need_is_only_a_warning(monkeypatch):
     labels = {"alertname": "UnitFailed", "unit": "mcelog.service", "cause": "site"}
     alert = {"state": "firing", "labels": labels, "annotations": {"summary": "it has failed"}}
