@@ -248,6 +248,7 @@ def _desired_files(root: Path, settings: Settings, anchors_dir: Path, *, dnf: bo
 
 def _write_or_delete(path: Path, text: str | None) -> None:
     """Replace a file atomically and keep its mode, or delete it if ``text`` is None."""
+    # Not node.atomic.replace_file: the installers run this file alone.
     if text is None:
         path.unlink()
         return

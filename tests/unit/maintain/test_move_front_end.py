@@ -11,7 +11,7 @@ import shutil
 import pytest
 
 from b2ct.deploy.deployment import Deployment
-from b2ct.deploy.results import Outcome
+from b2ct.deploy.results import Failure, Outcome, StageEnd
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
 from tests.support.maintain.restore import (
@@ -23,6 +23,18 @@ from tests.support.maintain.restore import (
 from tests.support.pages import section
 
 HOW_TO = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
+
+
+def test_only_work_left_undone_for_an_absent_node_is_a_note(bench, monkeypatch):
+    """A failure that only mentions the absent node still stops the restore."""
+    failed = Failure("base", "control1", "Any", "node2: no such file")
+    undone = Failure("base", "node2", "Any", "it is not monitored")
+    outcome = Outcome((StageEnd("base", 0, (failed,), unfinished=(undone,)),))
+    monkeypatch.setattr(Session, "stages", lambda *_, **__: outcome)
+    with bench.running() as running:
+        problems = running.deploy(["base"], ["control1"], absent=["node2"])
+    assert problems == ["control1: node2: no such file"]
+    assert running.notes == ["node2: it is not monitored"]
 
 
 @pytest.mark.slow
