@@ -69,6 +69,7 @@ class Fault(Note):
 class Hazard(Fault):
     """An unsafe choice that the site has not accepted in ``site.accepted_risks``.
 
+    A retired name in a site's own playbook is one too, and cannot be accepted.
     `b2ct check`, `plan`, `deploy` and the precheck refuse it. The site still opens, so that a
     running one can be backed up and operated.
     """

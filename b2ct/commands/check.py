@@ -18,7 +18,7 @@ from b2ct.image.age import age_notes
 from b2ct.lab.settings import check_settings
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
 from b2ct.load.site import SITE_FILE
-from b2ct.load.variable_files import playbook_faults, variable_notes
+from b2ct.load.variable_files import variable_notes
 from b2ct.text.console import human_count
 
 EXIT_PROBLEMS = 2
@@ -97,7 +97,6 @@ def _check_site(site: Path, vault: VaultOptions) -> _Findings:
         findings.loaded = read_site(path)
         findings.add(findings.loaded.notes)
         findings.notes += age_notes(findings.loaded.site)
-        findings.add(playbook_faults(path.parent, findings.loaded.site))
         findings.add(variable_notes(path.parent, findings.loaded.site, vault))
     except NewerFormatError as error:
         return _Findings(problems=list(error.problems))

@@ -79,17 +79,6 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
     ]
 
 
-def playbook_faults(folder: Path, site: Site) -> Iterator[Fault]:
-    """Yield a fault for each retired group or variable that the site's own playbooks name."""
-    for name in (*site.site.playbooks.before, *site.site.playbooks.after):
-        file = folder / name
-        lines = file.read_text("utf-8", "replace").splitlines() if file.is_file() else []
-        for number, line in enumerate(lines, 1):
-            for word in _IDENTIFIER.findall(line.partition("#")[0]):
-                if word in retired.GROUPS or word in retired.VARIABLES:
-                    yield Fault(str(file), number, *retired.refusal(word))
-
-
 def plain_variables(folder: Path, owner: str, names: Collection[str]) -> dict[str, Any]:
     """Return those of ``names`` that the unencrypted files of a group or node set.
 

@@ -27,6 +27,7 @@ ROOT = Path(__file__).resolve().parents[3]
 LOCAL_NODE = "[control]\nnode1 ansible_connection=local ansible_become=false\n"
 VAULT_OPTION = f"--vault-password-file={PASSWORD_FILE}"
 FENCING_OFF = "opennebula_frontend_host_failure: false"
+RETIRED_PLAY = "# ha_heartbeat\n- hosts: ha_pacemaker\n"
 
 
 def check_problems(site_file: Path) -> list[dict[str, str]]:
@@ -97,12 +98,51 @@ def test_custom_check_is_refused(tmp_path: Path, text: str, successor: str) -> N
         areas([tmp_path / "checks"])
 
 
-def test_check_refuses_own_playbook_for_a_retired_group(tmp_path: Path) -> None:
-    site_file = example_site_with(tmp_path, {"own.yml": "# ha_heartbeat\n- hosts: ha_pacemaker\n"})
+def site_with_own_playbook(folder: Path, files: dict[str, str]) -> Path:
+    site_file = example_site_with(folder, files)
     text = site_file.read_text().replace("\nsite:\n", "\nsite:\n  playbooks: {after: [own.yml]}\n")
     site_file.write_text(text)
+    return site_file
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"own.yml": RETIRED_PLAY},
+        {
+            "own.yml": "- import_playbook: more/pair.yml\n",
+            "more/pair.yml": f"{RETIRED_PLAY}- import_playbook: ../own.yml\n",
+        },
+    ],
+    ids=["listed", "imported"],
+)
+def test_commands_refuse_own_playbook_for_a_retired_group(
+    tmp_path: Path, files: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("b2ct.deploy.session.open_session", lambda *_, **__: pytest.fail("it runs"))
+    site_file = site_with_own_playbook(tmp_path, files)
+    message = "the group ha_pacemaker is now called pair_pacemaker"
     (problem,) = check_problems(site_file)
-    assert (problem["line"], problem["message"].split()[-1]) == (2, "pair_pacemaker")
+    assert (problem["line"], problem["message"]) == (2, message)
+    for command in ("plan", "deploy"):
+        result = CliRunner().invoke(main, [command, str(site_file), VAULT_OPTION])
+        assert result.exit_code == 2
+        assert f"{tmp_path / list(files)[-1]}:2: {message}" in result.output
+    assert CliRunner().invoke(main, ["show", str(site_file)]).exit_code == 0
+
+
+@pytest.mark.slow
+def test_precheck_refuses_own_playbook_for_a_retired_group(tmp_path: Path) -> None:
+    files = {
+        "own.yml": RETIRED_PLAY,
+        "group_vars/all.yml": "ansible_connection: local\nansible_become: false\n",
+        "host_vars/cache1.yml": "precheck_names: []\nprecheck_repositories: []\nprecheck_ports: []",
+    }
+    site_with_own_playbook(tmp_path, files)
+    argv = ("-i", "site.yml", "--limit", "cache1", VAULT_OPTION, "b2ct.cloud.precheck")
+    result = ansible("ansible-playbook", *argv, cwd=tmp_path)
+    assert result.returncode != 0
+    assert "is now called pair_pacemaker" in " ".join((result.stdout + result.stderr).split())
 
 
 def test_custom_check_may_be_about_the_heartbeat_service(tmp_path: Path) -> None:
