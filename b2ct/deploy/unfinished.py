@@ -12,7 +12,7 @@ from typing import Final
 from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
 from b2ct.model import Site
-from b2ct.remote.old_marks import HARMLESS
+from b2ct.remote.old_marks import HARMLESS, is_untracked_restore
 from b2ct.remote.record import Entry, Record
 
 #: Commands that are never blocked: hardware repairs, and those needed around a power cut.
@@ -130,9 +130,8 @@ def can_give_up(entry: Entry, site: Site) -> bool:
     node or key that it works on. It is too late once an update is installing packages, an upgrade
     has reopened the cloud to users, or a removed node has left site.yml.
 
-    A restore must not have replaced data. One that recorded its backup (``choice``) but not the
-    existing parts (``living``) is from an earlier release, and may have. A rotation cannot be
-    abandoned for the serveradmin password, or for a key that several nodes share.
+    A restore must not have replaced data. A rotation cannot be abandoned for the serveradmin
+    password, or for a key that several nodes share.
     """
     facts = entry.facts
     shared_keys = {"cluster": site.cluster, "pair": site.ha, "batch": batch_node(site)}
@@ -140,7 +139,7 @@ def can_give_up(entry: Entry, site: Site) -> bool:
     allowed_by_command = {
         "update": "installing" not in facts,
         "upgrade": "opened" not in facts,
-        "restore": not has_replaced_data and ("living" in facts or "choice" not in facts),
+        "restore": not has_replaced_data and not is_untracked_restore(facts),
         "node remove": entry.subject in site.nodes,
         "rotate": entry.subject != "serveradmin" and not shared_keys.get(entry.subject),
     }

@@ -77,7 +77,7 @@ def read_description(folder: Path) -> LabDescription | None:
     try:
         data = json.loads((folder / RUNNING_FILE).read_text(encoding="utf-8"))
         refuse_newer(data, folder / RUNNING_FILE, B2ctError)
-        data.pop("format", None)  # format 1 is written without it: b2ct 0.2.0 refuses other keys
+        data.pop("format", None)  # optional in format 1
         guests = tuple(_guest_from_json(guest) for guest in data.pop("guests"))
         segments = tuple(tuple(names) for names in data.pop("segments"))
         gateway = tuple(data.pop("gateway", ()))

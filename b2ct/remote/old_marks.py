@@ -8,7 +8,7 @@ has none.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from b2ct.model import Role, Site
@@ -32,6 +32,11 @@ READ_MARKS_COMMAND: Final = (
 REMOVE_MARKS_COMMAND: Final = f"cd {_FOLDER} && rm -f {_MARKS_WITH_CONTENT} shutdown"
 #: An operation with this fact is reported, but does not block other commands.
 HARMLESS: Final = "harmless"
+
+
+def is_untracked_restore(facts: Mapping[str, str]) -> bool:
+    """Return whether b2ct 0.3.0 began a restore: it did not record which parts it has replaced."""
+    return "choice" in facts and "living" not in facts
 
 
 def parse_marks(site: Site, node: str, output: str) -> Iterator[tuple[str, str, dict[str, str]]]:

@@ -37,6 +37,7 @@ from b2ct.model.paths import CA_FOLDER, ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
 from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.liveness import evidence_not_off
+from b2ct.remote.old_marks import is_untracked_restore
 from b2ct.remote.record import Job
 from iso_builder.progress import Progress
 
@@ -147,8 +148,7 @@ def give_up(running: RunningSite, job: Job) -> Work:
     """
     facts = job.facts
     work = Work()
-    # Earlier releases did not record their progress.
-    if "choice" in facts and "living" not in facts:
+    if is_untracked_restore(facts):
         work.obstacles.append("it may have replaced something")
     elif parts := parts_in(facts, "replaced") | (parts_in(facts, "written") & {DATABASE}):
         work.obstacles.append(f"it has begun to replace {', '.join(sorted(parts))}")
@@ -291,9 +291,8 @@ class _RestoreSteps(RestorePlan):
 
         The job's facts are notes for a rerun: ``choice`` is the backup and its parts, ``living``
         the parts that the nodes still have, and ``withdrawn`` those whose rotated key is not
-        restored. A new restore clears the progress of an earlier one. A job without ``living``
-        comes from an earlier b2ct release that recorded no progress, so all of its parts count as
-        ``replaced``.
+        restored. A new restore clears the progress of an earlier one. All parts of an untracked
+        restore count as ``replaced``.
         """
         facts = self.job.facts
         dump_job = self.running.job(restore_dump.JOB_NAME)
@@ -301,7 +300,7 @@ class _RestoreSteps(RestorePlan):
         if "choice" not in facts or ("loaded" in facts and not self.is_resumed):
             _remove_survivor_lists(self.running)
             new_facts |= {"written": None, "loaded": None}
-        if "choice" in facts and "living" not in facts:
+        if is_untracked_restore(facts):
             new_facts["replaced"] = " ".join(facts["choice"].split()[1:])
         backup_and_parts = " ".join([self.archives.saved.name, *self._stores_by_part])
         self.job.note(
@@ -478,7 +477,7 @@ class _RestoreSteps(RestorePlan):
         notes = self.work.notes
         control_node = self._control_nodes[0]
         if self._stores_in_phase("stopped"):
-            # Earlier releases kept the findings in this job fact.
+            # b2ct 0.3.0 kept the findings in the marker file that became this fact.
             if legacy_findings := self.job.facts.get("loaded"):
                 notes += legacy_findings.splitlines()
                 self._save_findings()
