@@ -17,6 +17,12 @@ from tests.containers.released import COMMITS
 
 ROOT = Path(__file__).resolve().parents[2]
 COPY = ".ansible/collections/ansible_collections/b2ct/cloud"
+#: 0.1.0 and 0.2.0 come first; the scenario ``released`` deploys only the later ones.
+RELEASE_COMMITS = (
+    "1a431a151833e6902bc989c9f233deb6126f3900",
+    "d28adf51c7c47e50d3655406284780ff2bf0e4a8",
+    *COMMITS,
+)
 COLLECTION_FOLDERS = ("meta", "playbooks", "plugins", "roles")
 #: They serve the inventory of a site.yml, or ``b2ct deploy``.
 PLUGINS_THAT_USE_B2CT = {
@@ -121,7 +127,7 @@ def assert_commands_work(home: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", COMMITS, ids=lambda commit: commit[:8])
+@pytest.mark.parametrize("commit", RELEASE_COMMITS, ids=lambda commit: commit[:8])
 def test_commands_ignore_an_earlier_releases_collection(home: Path, commit: str) -> None:
     archive = subprocess.check_output(
         ["git", "archive", commit, "galaxy.yml", *COLLECTION_FOLDERS], cwd=ROOT
