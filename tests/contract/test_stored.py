@@ -1,7 +1,8 @@
 """The current code reads the files that each earlier release wrote.
 
 tests/unit/maintain/test_released_state.py has the backups and the unfinished operations, and
-tests/unit/node/test_released_objects.py has bans, quarantine and EC2.
+tests/unit/node/test_released_objects.py has bans, quarantine and EC2. Tests that are marked
+``only`` read a format that a single release wrote.
 """
 
 from __future__ import annotations
@@ -16,19 +17,22 @@ from types import SimpleNamespace
 import pytest
 
 from b2ct.deploy import on_host
+from b2ct.discover.record import parse_record
 from b2ct.downloads.store import Store
 from b2ct.image.revocations import revocations
 from b2ct.image.store import stored_images
 from b2ct.lab import running
+from b2ct.shared.node.causes import Cause
 from b2ct.shared.node.packing import script
 from b2ct.shared.node.programs import usage
 from b2ct.shared.node.programs.ban_list import parse
 from b2ct.shared.node.programs.idle.notes import Note, NoteStore
 from b2ct.shared.node.programs.overflow import ledger
+from b2ct.shared.node.rounds import problems_from_state
 from b2ct.shared.node.user_text import read_xml
 from b2ct.shared.node.vms import Vm
 from b2ct.shared.opennebula.record import DeploymentRecord
-from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.releases.stored import only, since, stored  # noqa: F401 - a fixture
 from tests.support.node import grid_bans
 
 pytestmark = pytest.mark.integration
@@ -53,6 +57,19 @@ def test_released_system_images_and_revocations_are_readable(stored, monkeypatch
 @since("0.1.0")
 def test_released_lab_state_is_readable(stored):
     assert running.read_description(stored / "lab").guest("node1").ssh_port == 2222
+
+
+@since("0.2.0")
+def test_released_record_of_an_unknown_server_is_readable(stored):
+    record = parse_record((stored / "server.json").read_text(), "server.json")
+    assert record.macs == {"eno1": "52:54:00:aa:bb:cc", "eno2": "52:54:00:aa:bb:cd"}
+    assert (record.usable_serial, record.own_disks[0].size) == ("CZ3001ZZZZ", 894 << 30)
+
+
+@only("0.4.0")
+def test_state_of_a_helper_service_without_causes_is_readable(stored):
+    (problem,) = problems_from_state("vpn", (stored / "vpn-state.json").read_text(), now=0)
+    assert (problem, problem.cause) == ("padova does not answer", Cause.OUTSIDE)
 
 
 @since("0.1.0")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -15,6 +16,7 @@ from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.lab.runs import with_vault
+from tests.releases.stored import only, stored
 from tests.support.maintain.backup import FAKE_DATABASE_BACKUP
 from tests.support.maintain.control import active_units, install_units, make_ha_pair
 from tests.support.maintain.dated_restores import run_restore, take_backup
@@ -27,7 +29,7 @@ from tests.support.maintain.restore import (  # noqa: F401 - a fixture
     restore_site,
 )
 
-__all__ = ["take_backup"]  # for pytest
+__all__ = ["stored", "take_backup"]  # for pytest
 
 # ruff: noqa: F811 - the fixture is imported
 
@@ -93,19 +95,38 @@ def test_replace_is_not_remembered_and_give_up_works_only_early(
     )
 
 
-def test_a_restore_that_an_earlier_release_began_is_finished(restore_site, take_backup):
-    """The older b2ct left its state files and a truncated image, which must be replaced."""
+@only("0.3.0")
+def test_a_restore_that_an_earlier_release_began_is_finished(restore_site, take_backup, stored):
+    """0.3.0 has listed the surviving files, one per line, and left a truncated image."""
+    survivor = f"{DATASTORES}/0/{restore_site.add_vm('node1', 'undeployed')}/deployment.0"
     take_backup()
     restore_site.lose_control_node()
-    state_dir = "var/lib/b2ct/restore"
-    restore_site.bench.put(
-        "control1", f"{state_dir}/choice", "1 authority opennebula database images"
-    )
-    restore_site.bench.put("control1", f"{state_dir}/images.kept", f"{DATASTORES}/1/other\n")
+    shutil.copytree(stored / "unpacking", restore_site.bench.nodes, dirs_exist_ok=True)
+    restore_site.bench.put("control1", survivor, "newer")
     restore_site.bench.put("control1", IMAGE_FILE, "cut off")
-    restore_site.bench.b2ct("give-up", code=2)
+    assert "may have replaced" in restore_site.bench.b2ct("give-up", code=2).output
     run_restore(restore_site)
     assert control_file_texts(restore_site, IMAGE_FILE) == [FILES[IMAGE_FILE]]
+    assert control_file_texts(restore_site, survivor) == ["newer"]
+
+
+@only("0.3.0")
+def test_database_that_an_earlier_release_has_loaded_stays(restore_site, take_backup, stored):
+    """oned may have run since, so nothing is unpacked again; the findings are still reported."""
+    take_backup()
+    shutil.copytree(stored / "reconciled", restore_site.bench.nodes, dirs_exist_ok=True)
+    restore_site.bench.put("control1", IMAGE_FILE, "in use")
+    restore_site.events.append("stop")
+    assert "new machines: their IDs begin at 1001" in restore_site.bench.b2ct("restore").output
+    assert control_file_texts(restore_site, IMAGE_FILE) == ["in use"]
+    assert not restore_site.bench.unfinished()
+
+
+@only("0.3.0")
+def test_dump_restore_of_an_earlier_release_cannot_be_given_up(bench, stored):
+    """The note of 0.3.0 does not say whether the load has begun."""
+    shutil.copytree(stored / "loading-dump", bench.nodes, dirs_exist_ok=True)
+    assert "may be incomplete" in bench.b2ct("give-up", code=2).output
 
 
 def test_restore_takes_over_unfinished_database_dump_restore(restore_site, take_backup):

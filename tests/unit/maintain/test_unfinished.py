@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import shlex
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -16,8 +17,11 @@ from b2ct.deploy.unfinished import blocking_entries
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
+from tests.releases.stored import only, stored
 from tests.support.maintain.fixtures import Killed, killed_after
 from tests.support.maintain.keys import make_etc_writable
+
+__all__ = ["stored"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -121,23 +125,27 @@ def test_record_survives_lost_copy_and_ignores_stale_copy(bench, failing_checks)
     bench.b2ct("verify", "--only", "unfinished")
 
 
+def test_new_key_that_a_role_has_left_counts_as_unfinished(bench):
+    bench.put("control1", "var/lib/b2ct/next-key/cluster", "key")
+    assert bench.unfinished() == ["rotate cluster"]
+
+
 @pytest.mark.parametrize(
-    ("node", "marker", "text", "name"),
+    ("state", "names"),
     [
-        ("node1", "b2ct/update", "resume 1234\n", "update node1"),
-        ("control1", "b2ct/restore/choice", "latest\n", "restore"),
-        ("control1", "b2ct-database-restore.stopped", "", "database restore"),
-        ("control1", "b2ct/upgrade/plan", "{}\n", "upgrade"),
-        ("control1", "b2ct/shutdown", "", "shutdown"),
-        ("node2", "b2ct/shutdown", "", "startup node2"),
-        ("node2", "b2ct/removed/node9", "10.20.0.29 node9", "node remove node9"),
-        ("control1", "b2ct/next-key/cluster", "key", "rotate cluster"),
+        ("updating", {"update node2"}),
+        ("unpacking", {"restore"}),
+        ("loading-dump", {"database restore"}),
+        ("upgrading", {"upgrade"}),
+        ("shut-down", {"shutdown", "startup node2"}),
+        ("removing", {"node remove node3"}),
     ],
 )
-def test_marker_files_of_old_release_count_as_unfinished(bench, node, marker, text, name):
+@only("0.3.0")
+def test_marker_files_of_old_release_count_as_unfinished(bench, stored, state, names):
     """b2ct 0.3.0 left one marker file per operation; rewriting the record keeps those entries."""
-    bench.put(node, f"var/lib/{marker}", text)
-    assert [entry["name"] for entry in unfinished_in_status(bench)] == [name]
+    shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
+    assert {entry["name"] for entry in unfinished_in_status(bench)} == names
     with bench.running() as running_site:
         entries_before = dict(running_site.record.entries)
         running_site.record.write()

@@ -29,11 +29,14 @@ from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from b2ct.remote.record import FILE
 from tests.lab.runs import with_vault
+from tests.releases.stored import only, stored
 from tests.support.maintain import releases
 from tests.support.maintain.control import active_units, make_ha_pair, masked_units
 from tests.support.maintain.fixtures import Killed, perform_successfully
 from tests.support.maintain.keys import FENCE
 from tests.support.maintain.releases import APT_SOURCE_FILE, PASSWORD, install, publish_release
+
+__all__ = ["stored"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
@@ -272,18 +275,16 @@ def test_killed_upgrade_blocks_backup_and_can_be_given_up(site, monkeypatch, tmp
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["upgrade", "give-up"])
-def test_upgrade_started_by_old_b2ct_can_be_finished_or_undone(site, monkeypatch, command):
-    """The upgrade's saved values (``facts``) are rewritten as the older b2ct's marker files."""
+@only("0.3.0")
+def test_upgrade_started_by_old_b2ct_can_be_finished_or_undone(site, monkeypatch, command, stored):
+    """Today's record and rollback files give way to those that 0.3.0 left at the same step."""
     install(site, "7.0.2", sqlite=True)
     before = site_snapshot(site)
     kill_upgrade_before(site, monkeypatch, "apply_settings")
-    with site.running() as running_site:
-        facts = running_site.job("upgrade").facts
-    assert facts.keys() == {"plan", "hosts", "stopped", "dump"}
-    for name, text in facts.items():
-        site.put("control1", f"var/lib/b2ct/upgrade/{name}", f"{text}\n")
-    for record in site.nodes.glob(f"*{FILE}"):
-        record.unlink()
+    for name in site.data["nodes"]:
+        shutil.rmtree(site.nodes / name / "var/lib/b2ct")
+        shutil.rmtree(site.nodes / name / "var/backups/b2ct/upgrade")
+    shutil.copytree(stored / "upgrading", site.nodes, dirs_exist_ok=True)
     assert blocks_plain_playbook(site)
     site.b2ct(command)
     if command == "upgrade":
