@@ -106,7 +106,7 @@ class RestoreSite:
         monkeypatch.setattr(restore, "stop_opennebula", lambda _: self.events.append("stop"))
         monkeypatch.setattr(restore, "start_opennebula", self._start)
 
-    def _deploy(self, stages, nodes, full):
+    def _deploy(self, stages, nodes, full, absent):
         """Fake a deployment; assert that it comes after the CA and the database are restored."""
         assert (self.control / "etc/b2ct/ca/key.pem").exists(), "it makes a new authority"
         assert "opennebula" not in stages or "start" in self.events, "it starts an empty oned"
