@@ -6,29 +6,19 @@ Ansible replaces a variable as a whole, so an admin who meant to add a ban would
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from fnmatch import fnmatchcase
 from typing import Final
 
 from b2ct.inventory import Inventory
 
-#: A lost entry of one of these lets somebody in, leaves data unprotected, or cuts off nodes,
-#: devices or people.
-PROTECTIONS: Final = frozenset(
-    {
-        *("ban_list_subjects", "ban_list_users", "grid_banned", "jail_bridges", "jail_networks"),
-        *("base_keep_volumes", "base_mount_options", "base_updates_groups", "monitoring_backups"),
-        *("base_firewall_guest_bridges", "base_firewall_guest_links", "base_firewall_guest_ports"),
-        *("base_firewall_guest_trunks", "vm_network_closed_subnets"),
-        *("opennebula_node_closed_subnets", "opennebula_node_dhcp_subnets"),
-        *("opennebula_node_equipment", "opennebula_node_addresses", "base_firewall_node_subnets"),
-        *("opennebula_frontend_closed_networks", "opennebula_frontend_node_networks"),
-        *("opennebula_frontend_allow_list", "opennebula_frontend_settings"),
-        *("cluster_sbd_disks", "opennebula_objects_default_quota"),
-        *("cluster_fencing", "fence_nodes", "opennebula_frontend_fenced_hosts"),
-        *("opennebula_frontend_cluster_hosts", "opennebula_frontend_peers"),
-        *("opennebula_objects_backup_jobs", "opennebula_objects_hooks"),
-        *("opennebula_objects_quotas", "opennebula_objects_security_groups"),
-        *("base_admins", "base_firewall_rules", "base_hosts", "batch_users", "nfs_client_mounts"),
-    }
+#: Only these may lose entries: they choose software, outside servers, clients or tuning.
+#: A lost entry of another may let somebody in, endanger data or cut off a node.
+REPLACEABLE: Final = (
+    *("precheck_*", "cvmfs_client_*", "squid_*", "wpad_*", "*_proxy_direct"),
+    *("base_packages", "base_repositories", "base_time_servers", "network_dns_*"),
+    *("batch_settings", "opennebula_frontend_scheduler_settings"),
+    *("monitoring_mail", "monitoring_nrpe_hosts", "monitoring_page_networks", "rocci_clients"),
+    *("opennebula_objects_images", "opennebula_objects_templates"),
 )
 #: The first of these keys that an entry has identifies it.
 _LABEL_KEYS: Final = ("name", "user", "group", "address", "path")
@@ -61,7 +51,8 @@ def dropped_protection(
     site_inventory: Inventory, hosts: Iterable[str], name: str, override: object
 ) -> str:
     """Return a message if overriding a variable for ``hosts`` drops a protection, else ""."""
-    if name not in PROTECTIONS or override in ([], {}):
+    is_replaceable = any(fnmatchcase(name, pattern) for pattern in REPLACEABLE)
+    if is_replaceable or override in ([], {}):
         return ""
     kept = set(_labels(override))
     dropped: dict[str, None] = {}

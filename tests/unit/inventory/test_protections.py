@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import shutil
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 
 from b2ct.declarations.roles import arguments_by_role
 from b2ct.errors import ProblemsError
-from b2ct.inventory.protections import PROTECTIONS
+from b2ct.inventory.protections import REPLACEABLE
 from b2ct.load import VaultOptions, load_site
 from b2ct.load.variable_files import variable_notes
 from tests.support.ansible.inventory import EXAMPLE, ROOT, ansible
@@ -28,6 +29,9 @@ DROPPING = [
     ("group_vars/all.yml", "base_firewall_rules: [{name: web, ports: ['81']}]", "Corosync"),
     ("group_vars/all.yml", "base_admins: [{name: eve, ssh_keys: []}]", "ada"),
     ("group_vars/all.yml", "base_hosts: [{address: 192.0.2.1, names: [nas]}]", "10.20.0.11"),
+    ("group_vars/control.yml", "pair_pacemaker_units: [own.service]", "mariadb.service"),
+    ("group_vars/control.yml", "drbd_resources: [{name: own}]", "database"),
+    ("group_vars/hypervisor.yml", "san_members: [node1]", "node2"),
 ]
 
 
@@ -37,8 +41,9 @@ def write_site(folder: Path, file: str, text: str) -> None:
     (folder / file).write_text(f"---\n{text}\n")
 
 
-def test_each_protection_is_a_variable_of_a_role() -> None:
-    assert PROTECTIONS - set().union(*arguments_by_role().values()) == set()
+def test_each_replaceable_name_is_a_variable_of_a_role() -> None:
+    variables = set().union(*arguments_by_role().values())
+    assert [pattern for pattern in REPLACEABLE if not fnmatch.filter(variables, pattern)] == []
 
 
 @pytest.mark.parametrize(("file", "text", "dropped"), DROPPING)
@@ -108,8 +113,9 @@ def test_own_mounts_may_not_replace_those_of_the_site(tmp_path: Path) -> None:
     assert raised.value.problems[0].message.endswith("site.yml gives: /srv/one")
 
 
-def test_a_longer_list_and_an_empty_one_are_accepted(tmp_path: Path) -> None:
+def test_a_longer_list_an_empty_one_and_a_replaceable_one_are_accepted(tmp_path: Path) -> None:
     text = "opennebula_objects_quotas: [{user: ada}, {user: belle}]\nbase_keep_volumes: {}"
+    text += "\nbase_time_servers: [192.0.2.5]"
     write_site(tmp_path, "group_vars/all.yml", text)
     result = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=tmp_path)
     assert result.returncode == 0, result.stderr
