@@ -17,7 +17,7 @@ from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.fatedit import check_room, replace_files
 from iso_builder.image import Image
 from iso_builder.inspection import CommandLine, command_lines
-from iso_builder.layouts import Layout, Medium, efi_extent, encode, read_medium
+from iso_builder.layouts import Medium, appended_partition, encode, read_medium
 from iso_builder.mediacheck import BLANK, Implant, area_offset
 from iso_builder.plan import MediaPlan
 from iso_builder.plancheck import check_plan
@@ -33,16 +33,11 @@ _SESSION_OVERHEAD = 8 << 20
 class BuildResult:
     """The result of :func:`build_iso`. ``media_check`` is the implanted MD5 or None.
 
-    Sizes are in bytes. There is no SHA256, because that would need a second pass over the image: it
-    covers the implanted MD5 near the start, which is known only after the last byte.
+    There is no SHA256, because that would need a second pass over the image: it covers the
+    implanted MD5 near the start, which is known only after the last byte.
     """
 
     out: Path
-    size: int
-    base: Path
-    layout: Layout
-    release: str
-    label: str
     command_lines: tuple[CommandLine, ...]
     media_check: str | None
 
@@ -148,16 +143,7 @@ def build_iso(
                 progress=progress,
             )
             _check_result(part, medium, plan, menus)
-    return BuildResult(
-        out=out,
-        size=out.stat().st_size,
-        base=base,
-        layout=medium.layout,
-        release=medium.release,
-        label=plan.label,
-        command_lines=menus.command_lines,
-        media_check=implant.md5 if implant else None,
-    )
+    return BuildResult(out, menus.command_lines, implant.md5 if implant else None)
 
 
 def _assemble(
@@ -179,6 +165,7 @@ def _assemble(
     boot_images = (medium.bios.offset, medium.uefi.offset)
     contents = content_extents(image, medium.volume, boot_images)
     files = {**menus.tree, **plan.files}
+    appended = appended_partition(medium.gpt, medium.volume, medium.uefi)
 
     def append_session() -> None:
         grow(
@@ -188,7 +175,7 @@ def _assemble(
             label=plan.label,
             files=tuple(NewFile(path, len(files[path]), path in menus.tree) for path in files),
             disk=medium.gpt.disk if medium.gpt else None,
-            appended=efi_extent(medium) if medium.layout.has_appended_partition else None,
+            appended=appended.extent if appended else None,
         )
 
     fd = os.open(part, os.O_RDWR | os.O_CLOEXEC)

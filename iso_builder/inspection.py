@@ -23,6 +23,7 @@ from iso_builder.image import SECTOR, Image
 from iso_builder.layouts import (
     ConfigFile,
     Layout,
+    appended_partition,
     check_is_iso,
     check_is_whole,
     read_configs,
@@ -270,37 +271,18 @@ def _boot_methods(parts: _BootParts) -> tuple[BootMethod, ...]:
     return tuple(BootMethod(name, not reason, reason) for name, reason in reasons)
 
 
-def _read_efi_image(image: Image, catalog: BootCatalog | None) -> tuple[FatVolume | None, str]:
+def _read_efi_image(image: Image, uefi_entry: BootImage | None) -> tuple[FatVolume | None, str]:
     """Return (FAT volume, error message) for the ISO's EFI boot image.
 
     The volume is None if the image cannot be read. Without a UEFI boot entry, the result is
     ``(None, "")``.
     """
-    uefi_entry = catalog.image(Platform.UEFI) if catalog else None
     if uefi_entry is None:
         return None, ""
     try:
         return read_fat(image, uefi_entry.offset), ""
     except MediaError as error:
         return None, error.message
-
-
-def _appended_efi_partition(
-    gpt: Gpt | None, volume: Volume, catalog: BootCatalog | None
-) -> GptPartition | None:
-    """Return the GPT partition that holds the EFI boot image, as on EL 10; else None.
-
-    Older ISOs have that image as a file in the ISO tree, and give None.
-    """
-    uefi_entry = catalog.image(Platform.UEFI) if catalog else None
-    if gpt is None or uefi_entry is None:
-        return None
-    if any(file.offset == uefi_entry.offset and file.size for file in volume.files.values()):
-        return None
-    return next(
-        (partition for partition in gpt.partitions if partition.extent.offset == uefi_entry.offset),
-        None,
-    )
 
 
 def _second_tree_label(
@@ -363,7 +345,8 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
             layout_reason = error.message
         catalog = read_catalog(image)
         problems += catalog.problems if catalog else ()
-        fat, fat_reason = _read_efi_image(image, catalog)
+        uefi = catalog.image(Platform.UEFI) if catalog else None
+        fat, fat_reason = _read_efi_image(image, uefi)
         mbr = read_mbr(image)
         gpt = read_gpt(image)
         problems += gpt.problems if gpt else ()
@@ -414,7 +397,7 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
             boot_images=boot_images,
             mbr=mbr,
             gpt=gpt,
-            appended_partition=_appended_efi_partition(gpt, volume, catalog),
+            appended_partition=appended_partition(gpt, volume, uefi) if uefi else None,
             efi_label=fat.label if fat else None,
             programs=_efi_programs(image, volume, fat),
             command_lines=lines,

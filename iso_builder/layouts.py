@@ -20,8 +20,8 @@ from iso_builder.bootconfig import Dialect
 from iso_builder.eltorito import BootCatalog, BootImage, Platform, read_catalog
 from iso_builder.errors import UNKNOWN_LAYOUT_HINT, MediaError
 from iso_builder.fatread import FatFile, FatVolume, read_fat
-from iso_builder.image import BLOCK, Extent, Image
-from iso_builder.partitions import Gpt, Mbr, read_gpt, read_mbr
+from iso_builder.image import BLOCK, Image
+from iso_builder.partitions import Gpt, GptPartition, Mbr, read_gpt, read_mbr
 from iso_builder.volume import DAMAGED_HINT, Volume, VolumeFile, read_volume
 
 #: Names of the menu files that boot loaders read; compared without regard to case.
@@ -223,6 +223,13 @@ def _uefi_file(volume: Volume, boot: BootImage) -> VolumeFile | None:
     return None
 
 
+def appended_partition(gpt: Gpt | None, volume: Volume, boot: BootImage) -> GptPartition | None:
+    """Return the partition that holds the EFI boot image if no file does, as on EL 10."""
+    if gpt is None or _uefi_file(volume, boot):
+        return None
+    return next((part for part in gpt.partitions if part.extent.offset == boot.offset), None)
+
+
 def _is_isolinux(image: Image, boot: BootImage) -> bool:
     return b"ISOLINUX" in image.read_some(boot.offset, 64 << 10)
 
@@ -274,30 +281,16 @@ def read_medium(image: Image) -> Medium:
     mbr = read_mbr(image)
     gpt = read_gpt(image)
     release = read_release(image, volume)
-    partitions = gpt.partitions if gpt else ()
-    has_efi_partition = any(partition.extent.offset == uefi.offset for partition in partitions)
     layout: Layout | None = None
-    efi_image_file = _uefi_file(volume, uefi)
-    if _is_isolinux(image, bios) and efi_image_file is not None:
+    if _is_isolinux(image, bios) and _uefi_file(volume, uefi):
         efi_dialects = {
             config.dialect
             for config in configs
             if config.in_fat or config.path.casefold().startswith("/efi/")
         }
         layout = _isolinux_layout(gpt, efi_dialects, release)
-    elif efi_image_file is None and has_efi_partition and volume.find("/boot/grub2/grub.cfg"):
+    elif appended_partition(gpt, volume, uefi) and volume.find("/boot/grub2/grub.cfg"):
         layout = Layout.EL10
     if layout is None:
         raise _layout_error(image, volume, "its boot loaders are not in the usual places")
     return Medium(layout, volume, catalog, mbr, gpt, bios, uefi, fat, configs, release)
-
-
-def efi_extent(medium: Medium) -> Extent:
-    """Return the byte range of the EFI boot image: its file, or else its partition."""
-    file = _uefi_file(medium.volume, medium.uefi)
-    if file is not None:
-        return file.extents[0]
-    for partition in medium.gpt.partitions if medium.gpt else ():
-        if partition.extent.offset == medium.uefi.offset:
-            return partition.extent
-    return medium.fat.extent

@@ -66,16 +66,11 @@ def area_offset(descriptor: int) -> int:
     return descriptor + _AREA_OFFSET
 
 
-def hashed_size(volume_size: int) -> int:
-    """Return how many bytes of a volume the media check's MD5 covers: all but 15 blocks."""
-    return volume_size - _SKIPPED_BLOCKS * BLOCK
-
-
 class Digest:
     """A running isomd5sum. Feed it the whole volume, with the application use area blanked."""
 
     def __init__(self, volume_size: int) -> None:
-        self.total = hashed_size(volume_size)
+        self.total = volume_size - _SKIPPED_BLOCKS * BLOCK  # the bytes that the MD5 covers
         self._fragment_bytes = self.total // (_FRAGMENT_COUNT + 1)
         if self._fragment_bytes < _ISOMD5SUM_READ_BYTES:
             raise MediaError("the ISO is too small for a media check", "build without it")

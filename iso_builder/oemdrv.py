@@ -7,10 +7,8 @@ changed, so Secure Boot and its media check work.
 
 from __future__ import annotations
 
-import hashlib
 import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Literal
@@ -32,17 +30,7 @@ _FREE_BYTES = 256 << 10
 _IMAGE_MODE = 0o600
 
 
-@dataclass(frozen=True)
-class OemdrvResult:
-    """The result of :func:`build_oemdrv`: the image, its size in bytes and its SHA256."""
-
-    out: Path
-    kind: OemdrvKind
-    size: int
-    sha256: str
-
-
-def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> OemdrvResult:
+def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> None:
     """Write an OEMDRV medium: ``stick`` for a USB key, ``iso`` for a virtual or real CD.
 
     ``files`` maps absolute POSIX paths to content and holds ``/ks.cfg``. The same files give
@@ -71,10 +59,6 @@ def build_oemdrv(out: Path, files: Mapping[str, bytes], *, kind: OemdrvKind) -> 
             )
         else:
             _write_iso(part, tree)
-        with part.open("rb") as handle:
-            digest = hashlib.file_digest(handle, "sha256").hexdigest()
-        size = part.stat().st_size
-    return OemdrvResult(out, kind, size, digest)
 
 
 def _write_iso(part: Path, tree: FatTree) -> None:

@@ -6,6 +6,7 @@ import struct
 import uuid
 import zlib
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from iso_builder.errors import MediaError
 from iso_builder.image import SECTOR, Extent, Image
@@ -13,7 +14,8 @@ from iso_builder.image import SECTOR, Extent, Image
 EFI_SYSTEM = uuid.UUID("C12A7328-F81F-11D2-BA4B-00A0C93EC93B")
 BASIC_DATA = uuid.UUID("EBD0A0A2-B9E5-4433-87C0-68B6B72699C7")
 
-_GPT_HEADER = struct.Struct("<8sIIII4Q16sQIII")
+#: Skips the signature and revision, a reserved field, and the last usable sector.
+_GPT_HEADER = struct.Struct("<12xII4xQQQ8x16sQIII")
 _MAX_ENTRIES = 1024
 _PROTECTIVE_MBR_TYPE = 0xEE
 
@@ -69,20 +71,27 @@ class Gpt:
         return None
 
 
-@dataclass(frozen=True)
-class _GptHeader:
-    """The fields of a primary or backup GPT header. Positions are sectors (LBAs)."""
+class _GptHeader(NamedTuple):
+    """A primary or backup GPT header, as ``_GPT_HEADER`` reads it. Positions are sectors (LBAs)."""
 
+    size: int
+    crc: int
     own_lba: int
     other_lba: int
     first_usable: int
-    last_usable: int
+    disk_guid: bytes
     table_lba: int
     entry_count: int
     entry_size: int
     table_crc: int
-    disk_guid: bytes
-    crc_is_valid: bool
+    raw: bytes
+
+    @property
+    def crc_is_valid(self) -> bool:
+        if not _GPT_HEADER.size <= self.size <= SECTOR:
+            return False
+        with_crc_zeroed = self.raw[:16] + bytes(4) + self.raw[20 : self.size]
+        return zlib.crc32(with_crc_zeroed) == self.crc
 
 
 def read_mbr(image: Image) -> Mbr | None:
@@ -109,38 +118,7 @@ def _read_gpt_header(image: Image, sector: int) -> _GptHeader | None:
     raw = image.read_some(sector * SECTOR, SECTOR)
     if len(raw) < SECTOR or raw[:8] != b"EFI PART":
         return None
-    (
-        _signature,
-        _revision,
-        header_size,
-        header_crc,
-        _reserved,
-        own_lba,
-        other_lba,
-        first_usable,
-        last_usable,
-        disk_guid,
-        table_lba,
-        entry_count,
-        entry_size,
-        table_crc,
-    ) = _GPT_HEADER.unpack_from(raw)
-    crc_is_valid = False
-    if _GPT_HEADER.size <= header_size <= SECTOR:
-        with_crc_zeroed = raw[:16] + bytes(4) + raw[20:header_size]
-        crc_is_valid = zlib.crc32(with_crc_zeroed) == header_crc
-    return _GptHeader(
-        own_lba,
-        other_lba,
-        first_usable,
-        last_usable,
-        table_lba,
-        entry_count,
-        entry_size,
-        table_crc,
-        disk_guid,
-        crc_is_valid,
-    )
+    return _GptHeader._make((*_GPT_HEADER.unpack_from(raw), raw))
 
 
 def _read_entry_table(image: Image, header: _GptHeader) -> bytes | None:

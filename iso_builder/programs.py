@@ -12,7 +12,6 @@ import resource
 import shutil
 import signal
 import subprocess
-import threading
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -68,18 +67,14 @@ def run_program(
     *,
     content: bytes = b"",
     files: Sequence[int] = (),
-    limit_s: float | None = None,
 ) -> str:
     """Run a program in the C locale and return what it wrote to standard output.
 
     :param content: what it reads from standard input.
     :param files: open files that it inherits, under the same numbers.
-    :param limit_s: seconds on the clock after which it counts as hanging.
     :raises MediaError: if it is not installed, fails (with its last messages), or does not finish.
     """
-    output = run_limited(
-        argv, environment, _MAX_OUTPUT_BYTES + 1, content=content, files=files, limit_s=limit_s
-    )
+    output = run_limited(argv, environment, _MAX_OUTPUT_BYTES + 1, content=content, files=files)
     if len(output) > _MAX_OUTPUT_BYTES:
         raise MediaError(
             f"{argv[0]} did not finish: it wrote more than {_MAX_OUTPUT_BYTES >> 20} MiB",
@@ -95,7 +90,6 @@ def run_limited(
     *,
     content: bytes = b"",
     files: Sequence[int] = (),
-    limit_s: float | None = None,
 ) -> bytes:
     """Run a program as :func:`run_program` does, and return at most ``most`` bytes of output.
 
@@ -104,11 +98,9 @@ def run_limited(
     """
     search_path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
     program = _find_program(argv[0], search_path)
-    setpriv = _find_program("setpriv", search_path)
     with memory_file(content) as stdin, memory_file() as stderr_file:
-        _, *setpriv_arguments = tied([program, *argv[1:]])
         with subprocess.Popen(
-            [setpriv, *setpriv_arguments],
+            tied([program, *argv[1:]]),
             env={**os.environ, "PATH": search_path, "LC_ALL": "C.UTF-8", **(environment or {})},
             stdin=stdin,
             stdout=subprocess.PIPE,
@@ -116,11 +108,7 @@ def run_limited(
             pass_fds=files,
         ) as process:
             assert process.stdout is not None
-            timed_out = threading.Event()
-            timer = threading.Timer(limit_s or 0, _kill_on_timeout, (process, timed_out))
             try:
-                if limit_s is not None:
-                    timer.start()
                 with contextlib.suppress(ProcessLookupError):
                     _, cpu_limit_s = resource.getrlimit(resource.RLIMIT_CPU)
                     if cpu_limit_s == resource.RLIM_INFINITY or cpu_limit_s > _CPU_LIMIT_S:
@@ -134,21 +122,10 @@ def run_limited(
             except BaseException:
                 process.kill()
                 raise
-            finally:
-                timer.cancel()
-        if timed_out.is_set():
-            raise MediaError(
-                f"{argv[0]} did not end within {limit_s:g} seconds", _DAMAGED_INPUT_HINT
-            )
         if process.returncode != 0:
             stderr_file.seek(0)
             raise _failure_error(argv[0], process.returncode, stderr_file.read() or output)
     return output
-
-
-def _kill_on_timeout(process: subprocess.Popen[bytes], timed_out: threading.Event) -> None:
-    timed_out.set()
-    process.kill()
 
 
 def _find_program(name: str, search_path: str) -> str:

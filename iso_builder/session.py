@@ -13,7 +13,7 @@ import time
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from iso_builder.copying import write_all
 from iso_builder.errors import MediaError
@@ -73,6 +73,7 @@ def grow(
     if disk is not None:
         argv += ["-boot_image", "any", f"gpt_disk_guid={disk.bytes_le.hex()}"]
     position = 0
+    folders = {"/"}
     for file in files:
         if file.replaces:
             argv += ["-rm", file.path, "--"]
@@ -82,7 +83,7 @@ def grow(
         argv += ["-chmod", "0444", file.path, "--"]
         argv += ["-alter_date", "b", date_argument, file.path, "--"]
         position += file.size
-    folders = _parent_folders(files)
+        folders.update(map(str, PurePosixPath(file.path).parents))
     for folder in sorted(folders - set(volume.folders)):
         argv += ["-chmod", "0755", folder, "--"]
     # Set the date of the changed folders, too, so that the image does not depend on the time.
@@ -95,24 +96,6 @@ def grow(
     run_program([*argv, "-commit"])
 
 
-def _parent_folders(files: tuple[NewFile, ...]) -> set[str]:
-    """Return every parent folder of the files, including the root."""
-    folders = {"/"}
-    for file in files:
-        for index in range(1, len(file.path)):
-            if file.path[index] == "/":
-                folders.add(file.path[:index])
-    return folders
-
-
-def place(volume: Volume, file: NewFile) -> int:
-    """Return the offset of a file that the session added; :class:`MediaError` if it is missing."""
-    placed = volume.files.get(file.path)
-    if placed is None or placed.size != file.size or len(placed.extents) != 1:
-        raise MediaError(f"xorriso did not write {file.path} as requested")
-    return placed.offset
-
-
 def write_files(part: int, volume: Volume, contents: Mapping[str, bytes]) -> None:
     """Write the content of the new files into the extents that xorriso gave them.
 
@@ -121,8 +104,10 @@ def write_files(part: int, volume: Volume, contents: Mapping[str, bytes]) -> Non
     """
     used_offsets: set[int] = set()
     for path, content in contents.items():
-        offset = place(volume, NewFile(path, len(content)))
-        if offset in used_offsets:
+        placed = volume.files.get(path)
+        if placed is None or placed.size != len(content) or len(placed.extents) != 1:
+            raise MediaError(f"xorriso did not write {path} as requested")
+        if placed.offset in used_offsets:
             raise MediaError(f"xorriso gave {path} the place of another file")
-        used_offsets.add(offset)
-        write_all(part, content, offset)
+        used_offsets.add(placed.offset)
+        write_all(part, content, placed.offset)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import bisect
 import os
-import threading
+from collections import deque
 from collections.abc import Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from iso_builder.copying import copy_range, write_all
 from iso_builder.errors import MediaError
@@ -84,11 +85,11 @@ def copy_frame(image: Image, part: int, contents: Iterable[Extent]) -> None:
 
 def _split_extents(extents: Iterable[Extent], size: int) -> list[Extent]:
     """Split extents into pieces of at most ``size`` bytes."""
-    return [
-        Extent(offset, min(size, extent.end - offset))
-        for extent in extents
-        for offset in range(extent.offset, extent.end, size)
-    ]
+    pieces = []
+    for extent in extents:
+        for offset in range(extent.offset, extent.end, size):
+            pieces.append(Extent(offset, min(size, extent.end - offset)))
+    return pieces
 
 
 def _start_writeback(part: int, piece: Extent) -> None:
@@ -118,51 +119,6 @@ def copy_contents(image: Image, part: int, contents: Iterable[Extent], progress:
         progress("copying", copied_bytes, total_bytes)
 
 
-class _Copier(threading.Thread):
-    """A thread that copies extents in order, and stays close to the thread that hashes them.
-
-    It starts with ``_MAX_CHUNKS_AHEAD`` permits, and each call of ``allow`` adds one.
-    """
-
-    def __init__(self, image: Image, part: int, pieces: list[Extent]) -> None:
-        super().__init__(name="copier", daemon=True)
-        self._image = image
-        self._part = part
-        self._pieces = pieces
-        self._permits = threading.Semaphore(_MAX_CHUNKS_AHEAD)
-        self._stopped = False
-        self._error: BaseException | None = None
-
-    def run(self) -> None:
-        """Copy until all pieces are done, an error occurs, or ``stop`` is called."""
-        try:
-            for piece in self._pieces:
-                self._permits.acquire()
-                if self._stopped:
-                    return
-                _copy_piece(self._image, self._part, piece)
-        except BaseException as error:
-            self._error = error
-
-    def allow(self) -> None:
-        """Let the thread copy one more piece; raise its error if it has failed."""
-        if self._error is not None:
-            raise self._error
-        self._permits.release()
-
-    def finish(self) -> None:
-        """Wait for the last piece; raise the error of the thread if there was one."""
-        self.join()
-        if self._error is not None:
-            raise self._error
-
-    def stop(self) -> None:
-        """End the thread before the file that it writes to is closed."""
-        self._stopped = True
-        self._permits.release()
-        self.join()
-
-
 def copy_and_sum(
     image: Image,
     part: int,
@@ -181,12 +137,14 @@ def copy_and_sum(
     digest = Digest(volume.size)
     pieces = _split_extents(contents, _CHUNK_BYTES)
     content_pieces = set(pieces)
+    gap_chunks = _split_extents(gaps_between(contents, volume.size), _CHUNK_BYTES)
     buffer = memoryview(bytearray(_BUFFER_BYTES))
-    copier = _Copier(image, part, pieces)
-    copier.start()
-    try:
-        gap_chunks = _split_extents(gaps_between(contents, volume.size), _CHUNK_BYTES)
+    waiting = deque(pieces)
+    copies: deque[Future[None]] = deque()
+    with ThreadPoolExecutor(1) as copier:
         for piece in sorted([*gap_chunks, *pieces]):
+            while waiting and len(copies) < _MAX_CHUNKS_AHEAD:
+                copies.append(copier.submit(_copy_piece, image, part, waiting.popleft()))
             source_fd = image.fd if piece in content_pieces else part
             for offset in range(piece.offset, piece.end, _BUFFER_BYTES):
                 view = buffer[: min(_BUFFER_BYTES, piece.end - offset)]
@@ -194,11 +152,8 @@ def copy_and_sum(
                     raise MediaError(f"{image.path} became shorter while it was read")
                 digest.update(view)
             if piece in content_pieces:
-                copier.allow()
+                copies.popleft().result()
             progress("copying and summing up", piece.end, volume.size)
-        copier.finish()
-    finally:
-        copier.stop()
     implant = digest.implant()
     write_all(part, implant.area(), area_offset(volume.descriptor))
     return implant

@@ -7,7 +7,6 @@ out: their menus would still have the ISO's label.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
 from pathlib import Path
 
 from iso_builder import syslinux
@@ -43,24 +42,6 @@ _TRANS_TABLE_NAME = "TRANS.TBL"
 _IMAGE_MODE = 0o600
 
 
-@dataclass(frozen=True)
-class UsbResult:
-    """A built USB key image. Sizes are in bytes; ``entries`` is the BIOS and UEFI menu.
-
-    ``layout``, ``release`` and ``base_label`` describe the base ISO; without a base they are None
-    and empty.
-    """
-
-    out: Path
-    label: str
-    size: int
-    content: int
-    entries: tuple[MenuEntry, ...]
-    layout: Layout | None = None
-    release: str = ""
-    base_label: str = ""
-
-
 def build_usb_image(
     base: Path,
     out: Path,
@@ -69,8 +50,8 @@ def build_usb_image(
     files: Mapping[str, Source] | None = None,
     size: int | None = None,
     progress: Progress = silent,
-) -> UsbResult:
-    """Build a USB key image from a netinstall ISO of Enterprise Linux 6 to 10.
+) -> tuple[MenuEntry, ...]:
+    """Build a USB key image from a netinstall ISO of Enterprise Linux 6 to 10; return its menu.
 
     :param files: large files that the key gets beside those of the plan, by their path on it.
     :param size: length of the image in bytes; None: content and some free space.
@@ -82,18 +63,14 @@ def build_usb_image(
     sources = _base_sources(base, medium) | dict(files or {})
     _check_plan(plan, sources)
     menus, entries = _edited_menus(base, medium, plan)
-    if not any(_find_ignoring_case(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
+    if not _has_efi_loader(sources):
         raise _incomplete_iso_error(base, f"it has no UEFI boot loader in {_EFI_FOLDER}")
     for entry in entries:
         for path in (entry.kernel, *entry.initrds):
             if path and path not in sources and path not in plan.files:
                 raise _incomplete_iso_error(base, f"its menu names {path}, which is not on it")
-    result = _write_image(
-        out, plan, sources | menus, entries, base=base, size=size, progress=progress
-    )
-    return replace(
-        result, layout=medium.layout, release=medium.release, base_label=medium.volume.label
-    )
+    _write_image(out, plan, sources | menus, entries, base=base, size=size, progress=progress)
+    return entries
 
 
 def build_usb_from_files(
@@ -107,11 +84,10 @@ def build_usb_from_files(
     arguments: str = "",
     rescue_arguments: str | None = None,
     plain_entry: bool = True,
-    kickstart_argument: str = "inst.ks",
     size: int | None = None,
     progress: Progress = silent,
-) -> UsbResult:
-    """Build a USB key image from loose installer files, such as Debian's netboot files.
+) -> tuple[MenuEntry, ...]:
+    """Build a USB key image from loose installer files, such as Debian's; return its menu.
 
     :param files: absolute path on the key -> content; among them the UEFI loaders, at
         ``/EFI/BOOT/BOOTX64.EFI`` and where the first loader looks for the next.
@@ -123,31 +99,25 @@ def build_usb_from_files(
     :param rescue_arguments: those of the installer's rescue mode; None: it has none.
     :param plain_entry: whether the menu also offers the installer without the plan's answers.
     """
-    sources = dict(files)
-    _check_plan(plan, sources)
-    missing = [path for path in (kernel, initrd) if path not in sources]
+    _check_plan(plan, files)
+    missing = [path for path in (kernel, initrd) if path not in files]
     if missing:
         raise MediaError(
             f"the installer's files lack {' and '.join(missing)}", "name them as they are given"
         )
-    if not any(_find_ignoring_case(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
+    if not _has_efi_loader(files):
         raise MediaError(
             f"the USB key has no UEFI boot loader: none of {', '.join(_EFI_LOADERS)} in "
             f"{_EFI_FOLDER}",
             "give the signed shim as BOOTX64.EFI, and the signed grub beside it",
         )
     menu_text = grub_menu(
-        plan,
-        kernel,
-        initrd,
-        arguments,
-        rescue_arguments=rescue_arguments,
-        plain_entry=plain_entry,
-        kickstart_argument=kickstart_argument,
+        plan, kernel, initrd, arguments, rescue_arguments=rescue_arguments, plain_entry=plain_entry
     )
     entries = read_entries(menu_text, Dialect.GRUB2)
-    config: dict[str, Source] = {grub_config: Data(menu_text.encode("ascii"))}
-    return _write_image(out, plan, sources | config, entries, size=size, progress=progress)
+    sources = {**files, grub_config: Data(menu_text.encode("ascii"))}
+    _write_image(out, plan, sources, entries, size=size, progress=progress)
+    return entries
 
 
 def grub_menu(
@@ -158,11 +128,10 @@ def grub_menu(
     *,
     rescue_arguments: str | None = None,
     plain_entry: bool = True,
-    kickstart_argument: str = "inst.ks",
 ) -> str:
     """Return the grub.cfg for a medium of loose files; see :func:`build_usb_from_files`."""
     text = _base_grub_menu(plan, kernel, initrd, arguments, rescue_arguments)
-    change = BootChange(plan, plan.label, kickstart_argument, media_check=False)
+    change = BootChange(plan, plan.label, media_check=False)
     text = edit(text, Dialect.GRUB2, change)
     if plain_entry:
         return text
@@ -173,7 +142,7 @@ def grub_menu(
 def _check_plan(plan: MediaPlan, sources: Mapping[str, Source]) -> None:
     """Raise a MediaError that lists every problem of the plan, including its FAT label."""
     problems = plan_problems(plan, sources)
-    if (label_error := label_problem(plan.label)) and label_error not in problems:
+    if label_error := label_problem(plan.label):
         problems.insert(0, label_error)
     if problems:
         problem_list = "".join(f"\n  - {problem}" for problem in problems)
@@ -189,7 +158,7 @@ def _write_image(
     base: Path | None = None,
     size: int | None,
     progress: Progress,
-) -> UsbResult:
+) -> None:
     """Write the USB key image with these sources, the plan's files and syslinux."""
     syslinux_files = syslinux.find_files()
     sources = sources | {path: Data(content_bytes) for path, content_bytes in plan.files.items()}
@@ -209,9 +178,6 @@ def _write_image(
             progress=progress,
         )
         syslinux.install(part, PARTITION_OFFSET)
-        image_bytes = part.stat().st_size
-    content_bytes = sum(source.size for source in sources.values())
-    return UsbResult(out, plan.label, image_bytes, content_bytes, tuple(entries))
 
 
 def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
@@ -289,15 +255,13 @@ def _with_argument(text: str, dialect: Dialect, argument: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _find_ignoring_case(sources: Mapping[str, Source], path: str) -> str | None:
-    return next((name for name in sources if name.lower() == path.lower()), None)
+def _has_efi_loader(sources: Mapping[str, Source]) -> bool:
+    loader_paths = {f"{_EFI_FOLDER}/{name}".lower() for name in _EFI_LOADERS}
+    return any(path.lower() in loader_paths for path in sources)
 
 
 def _incomplete_iso_error(base: Path, reason: str) -> MediaError:
-    return MediaError(
-        f"{base.name} is not a whole boot ISO: {reason}",
-        UNKNOWN_LAYOUT_HINT,
-    )
+    return MediaError(f"{base.name} is not a whole boot ISO: {reason}", UNKNOWN_LAYOUT_HINT)
 
 
 def _base_grub_menu(

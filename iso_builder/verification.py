@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -66,45 +67,16 @@ class VerifyReport:
         return not self.problems
 
 
-class _ExtentReader:
-    """Read the content of a file in pieces, across its extents."""
-
-    def __init__(self, image: Image, extents: tuple[Extent, ...]) -> None:
-        self._chunks = (block for extent in extents for block in image.chunks(extent, _CHUNK_BYTES))
-        self._buffered = b""
-
-    def read(self, size: int) -> bytes:
-        """Return the next ``size`` bytes, or fewer at the end of the file."""
-        parts = [self._buffered]
-        buffered_bytes = len(self._buffered)
-        while buffered_bytes < size:
-            block = next(self._chunks, b"")
-            if not block:
-                break
-            parts.append(block)
-            buffered_bytes += len(block)
-        joined = b"".join(parts) if len(parts) > 1 else parts[0]
-        self._buffered = joined[size:]
-        return joined[:size]
-
-
-def _contents_equal(
-    first: _ExtentReader, second: _ExtentReader, size: int, masks: tuple[Extent, ...] = ()
-) -> bool:
-    """Return whether two contents of ``size`` bytes are equal outside of ``masks``.
-
-    ``masks`` are byte ranges to ignore. They must lie within the first chunk.
-    """
-    for offset in range(0, size, _CHUNK_BYTES):
-        count = min(_CHUNK_BYTES, size - offset)
-        left = first.read(count)
-        right = second.read(count)
-        if offset == 0 and masks:
-            left = _masked(left, masks)
-            right = _masked(right, masks)
-        if left != right:
-            return False
-    return True
+def _read_chunks(image: Image, file: VolumeFile | FatFile) -> Iterator[bytes]:
+    """Yield the content of a file in chunks of equal size, wherever its extents end."""
+    pending = b""
+    for extent in file.extents:
+        for block in image.chunks(extent, _CHUNK_BYTES):
+            pending += block
+            if len(pending) >= _CHUNK_BYTES:
+                yield pending[:_CHUNK_BYTES]
+                pending = pending[_CHUNK_BYTES:]
+    yield pending
 
 
 def _masked(block: bytes, masks: tuple[Extent, ...]) -> bytes:
@@ -139,9 +111,8 @@ class _IsoComparison:
             return False
         key = (new.extents, old.extents)
         if key not in self._equality_cache:  # hard links are compared once
-            new_reader = _ExtentReader(self.iso, new.extents)
-            old_reader = _ExtentReader(self.base, old.extents)
-            self._equality_cache[key] = _contents_equal(new_reader, old_reader, old.size)
+            pairs = zip(_read_chunks(self.iso, new), _read_chunks(self.base, old), strict=True)
+            self._equality_cache[key] = all(left == right for left, right in pairs)
         return self._equality_cache[key]
 
     def _classify_change(self, medium: Medium, path: str) -> Change:
@@ -190,9 +161,11 @@ class _IsoComparison:
         if new.size != old.size:
             return False
         masks = (_INFO_TABLE, _GRUB2_INFO) if self.old.layout is Layout.EL10 else (_INFO_TABLE,)
-        new_reader = _ExtentReader(self.iso, new.extents)
-        old_reader = _ExtentReader(self.base, old.extents)
-        return _contents_equal(new_reader, old_reader, old.size, masks)
+        new_chunks = _read_chunks(self.iso, new)
+        old_chunks = _read_chunks(self.base, old)
+        if _masked(next(new_chunks), masks) != _masked(next(old_chunks), masks):
+            return False
+        return all(left == right for left, right in zip(new_chunks, old_chunks, strict=True))
 
     def compare_efi_files(self) -> None:
         """Compare the files in the EFI boot images."""

@@ -14,7 +14,6 @@ import hashlib
 import mmap
 import os
 import stat
-import struct
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -29,7 +28,6 @@ from iso_builder.progress import Progress, silent
 SIZE_LIMIT = 256 * 10**9
 _HEAD_BYTES = 1 << 20
 _CHUNK_BYTES = 4 << 20
-_BLKGETSIZE64 = 0x80081272
 _BLKRRPART = 0x125F
 _UNPLUGGED_ERRNOS = {errno.EIO, errno.ENODEV, errno.ENXIO, errno.ENOMEDIUM, errno.EREMOTEIO}
 _MAX_LISTED_SECTORS = 5
@@ -256,7 +254,7 @@ def _open_device(
         if (
             not is_same_device
             or current_device.identity != device.identity
-            or _device_size(device_fd) != device.size
+            or os.lseek(device_fd, 0, os.SEEK_END) != device.size
         ):
             raise MediaError(
                 f"{target} is no longer the device that was confirmed",
@@ -266,14 +264,6 @@ def _open_device(
         os.close(device_fd)
         raise
     return device_fd
-
-
-def _device_size(device_fd: int) -> int:
-    """Return the size in bytes of an open block device."""
-    buffer = bytearray(8)
-    fcntl.ioctl(device_fd, _BLKGETSIZE64, buffer)
-    length: int = struct.unpack("=Q", buffer)[0]
-    return length
 
 
 def _write_and_verify(

@@ -12,7 +12,6 @@ from b2ct.commands._output_path import OutputPath
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.text.console import ProgressPrinter
 
 
 @click.command()
@@ -66,13 +65,7 @@ def command(
         release = RELEASES[request.release or ReleaseId.ALMALINUX_9]
         print_new_medium(make_worker_oemdrv(loaded, release, output), as_json=as_json)
         return
-    with ProgressPrinter(as_json=as_json) as progress:
-        medium = make_oemdrv(
-            loaded,
-            load_install_secrets(site, loaded, vault),
-            request,
-            output,
-            kind="iso" if output.suffix.lower() == ".iso" else "stick",
-            progress=progress,
-        )
+    hashes = load_install_secrets(site, loaded, vault)
+    is_iso = output.suffix.lower() == ".iso"
+    medium = make_oemdrv(loaded, hashes, request, output, kind="iso" if is_iso else "stick")
     print_new_medium(medium, as_json=as_json)

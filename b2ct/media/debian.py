@@ -16,11 +16,12 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, Site
 from b2ct.render import Rendered
 from b2ct.render.debian.facts import INSTALLER_ARGUMENTS, PRESEED_PATH, RESCUE_ARGUMENTS
+from iso_builder.bootconfig import MenuEntry
 from iso_builder.cpio import newc
 from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent
 from iso_builder.sources import Source, whole_file
-from iso_builder.usb import UsbResult, build_usb_from_files
+from iso_builder.usb import build_usb_from_files
 
 #: The folder where the packaged installer's signed GRUB looks for its configuration.
 _INSTALLER_FOLDER = "/debian-installer/amd64"
@@ -95,8 +96,8 @@ def build_debian_usb_key(
     *,
     size: int | None = None,
     progress: Progress = silent,
-) -> UsbResult:
-    """Build a USB key image for ``plan`` from the files of the packaged installer."""
+) -> tuple[MenuEntry, ...]:
+    """Build a USB key for ``plan`` from the files of the packaged installer; return its menu."""
     files: dict[str, Source] = {
         _KERNEL: whole_file(netboot.kernel),
         _INITRD: whole_file(netboot.initrd),

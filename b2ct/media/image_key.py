@@ -33,7 +33,7 @@ from iso_builder.hybrid import build_iso_from_files
 from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent
 from iso_builder.sources import whole_file
-from iso_builder.usb import UsbResult, build_usb_from_files
+from iso_builder.usb import build_usb_from_files
 
 #: The path where the signed GRUB of an installed Debian reads its configuration.
 _GRUB_CONFIG = "/EFI/debian/grub.cfg"
@@ -116,8 +116,8 @@ def build_image_usb_key(
     *,
     size: int | None = None,
     progress: Progress = silent,
-) -> UsbResult:
-    """Build a USB key image for ``plan`` with system images. It boots the first one."""
+) -> tuple[MenuEntry, ...]:
+    """Build a USB key for ``plan`` with system images; it boots the first. Return its menu."""
     kernel, initrd, files, loaders = _medium_files(images)
     return build_usb_from_files(
         {path: whole_file(file) for path, file in (files | loaders).items()},

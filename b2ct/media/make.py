@@ -190,14 +190,14 @@ def make_usb_image(
         image.check(progress)
         files[image_path(image)] = whole_file(image.system)
     if base.netboot is not None:
-        result = build_debian_usb_key(
+        entries = build_debian_usb_key(
             base.netboot, out, prepared.plan, size=size, progress=progress
         )
     else:
-        result = build_usb_image(
+        entries = build_usb_image(
             base.path, out, prepared.plan, files=files, size=size, progress=progress
         )
-    command_lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
+    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
     return _finish_medium(
         prepared.selection, prepared.manifest, out, {"menu": command_lines}, progress=progress
     )
@@ -224,8 +224,8 @@ def make_usb_from_image(
         site, hashes, request, images, keys, progress=progress, kind="usb"
     )
     arguments = request.kernel_arguments
-    result = build_image_usb_key(needed_images, out, plan, arguments, size=size, progress=progress)
-    command_lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
+    entries = build_image_usb_key(needed_images, out, plan, arguments, size=size, progress=progress)
+    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
     return _finish_medium(selection, manifest, out, {"menu": command_lines}, progress=progress)
 
 
@@ -331,13 +331,7 @@ def make_iso(
 
 
 def make_oemdrv(
-    site: Site,
-    hashes: Hashes,
-    request: MediumRequest,
-    out: Path,
-    *,
-    kind: OemdrvKind,
-    progress: Progress = silent,
+    site: Site, hashes: Hashes, request: MediumRequest, out: Path, *, kind: OemdrvKind
 ) -> FinishedMedium:
     """Build an OEMDRV medium, used with the distribution's own boot ISO, and its manifest."""
     selection = select_nodes(site, request, among=oemdrv_releases())
@@ -371,9 +365,8 @@ def _write_oemdrv(
         kickstarts={OEMDRV_KICKSTART: rendered.sha256},
         tools=tool_versions(_BUILD_PROGRAMS[f"oemdrv-{kind}"]),
     )
-    result = build_oemdrv(out, oemdrv_files(rendered, manifest), kind=kind)
-    finished = manifest.finished(out, sha256=result.sha256)
-    return FinishedMedium(out, write_manifest(finished, out), finished, selection, result.size)
+    build_oemdrv(out, oemdrv_files(rendered, manifest), kind=kind)
+    return _finish_medium(selection, manifest, out, {}, progress=silent)
 
 
 def _finish_medium(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from iso_builder.bootconfig import commandline, model
 from iso_builder.bootconfig.model import BootChange, LabelReference, MenuEntry
@@ -57,26 +58,9 @@ def _parse_entry(lines: list[str], first: int, last: int) -> MenuEntry:
     header = _ENTRY_HEADER.match(lines[first])
     assert header is not None
     id_match = _ID.search(header["rest"])
-    kernel = command_line = ""
-    initrds: tuple[str, ...] = ()
-    kernel_line = first
-    for line_index in range(first, last + 1):
-        if match := _KERNEL.match(lines[line_index]):
-            kernel = match["kernel"]
-            command_line = match["args"].strip()
-            kernel_line = line_index
-        elif match := _INITRD.match(lines[line_index]):
-            initrds = tuple(match["files"].split())
-    return MenuEntry(
-        ident=id_match["id"] if id_match else "",
-        title=_unquoted(header["title"]),
-        kernel=kernel,
-        command_line=command_line,
-        initrds=initrds,
-        line=kernel_line + 1,
-        first=first,
-        last=last,
-    )
+    ident = id_match["id"] if id_match else ""
+    title = _unquoted(header["title"])
+    return model.grub_entry(lines, range(first, last + 1), (_KERNEL, _INITRD), ident, title)
 
 
 def read_entries(text: str) -> tuple[MenuEntry, ...]:
@@ -114,7 +98,7 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
     for entry in entries:
         # The default entry is named by its position, its ID or its title.
         entry_names = (position_by_line.get(entry.first, "-"), entry.ident or "-", entry.title)
-        marked_entries.append(model.with_default(entry, default in entry_names))
+        marked_entries.append(replace(entry, is_default=default in entry_names))
     return tuple(marked_entries)
 
 
@@ -239,11 +223,7 @@ def edit(text: str, change: BootChange) -> str:
     template_entry = model.template(entries)
     new_entries = menu(change, lines, template_entry)
     dropped_lines = model.dropped_lines(entries, change)
-    first_entry_line = next(
-        (line_index for line_index, line in enumerate(lines) if _ENTRY_HEADER.match(line)), None
-    )
-    if first_entry_line is None:
-        raise MediaError("the grub.cfg has no menu entry", UNKNOWN_LAYOUT_HINT)
+    first_entry_line = next(index for index, line in enumerate(lines) if _ENTRY_HEADER.match(line))
     kernel_lines = model.kernel_lines(entries)
     settings = [
         *_serial_console_lines(plan.serial or ""),

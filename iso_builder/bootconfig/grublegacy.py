@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from iso_builder.bootconfig import commandline, model
 from iso_builder.bootconfig.model import BootChange, LabelReference, MenuEntry
@@ -30,7 +31,7 @@ def _default_index(lines: list[str]) -> int:
     return 0
 
 
-def _own_entry_id(title: str, lines: list[str]) -> str:
+def _own_entry_id(lines: list[str]) -> str:
     """Return the ID of an entry that b2ct added, or "" for any other entry.
 
     GRUB legacy has no entry IDs, so b2ct writes its own into a comment in the entry's ``lines``.
@@ -53,29 +54,11 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
         end = title_lines[index + 1] if index + 1 < len(title_lines) else len(lines)
         title = _TITLE.match(lines[first])
         assert title is not None
-        kernel = command_line = ""
-        initrds: tuple[str, ...] = ()
-        kernel_line = first
-        for line_index in range(first, end):
-            if match := _KERNEL.match(lines[line_index]):
-                kernel = match["kernel"]
-                command_line = match["args"].strip()
-                kernel_line = line_index
-            elif match := _INITRD.match(lines[line_index]):
-                initrds = tuple(match["files"].split())
-        entries.append(
-            MenuEntry(
-                ident=_own_entry_id(title["title"], lines[first:end]),
-                title=title["title"],
-                kernel=kernel,
-                command_line=command_line,
-                initrds=initrds,
-                line=kernel_line + 1,
-                first=first,
-                last=end - 1,
-                is_default=index == default,
-            )
+        ident = _own_entry_id(lines[first:end])
+        entry = model.grub_entry(
+            lines, range(first, end), (_KERNEL, _INITRD), ident, title["title"]
         )
+        entries.append(replace(entry, is_default=index == default))
     return tuple(entries)
 
 
@@ -123,11 +106,9 @@ def edit(text: str, change: BootChange) -> str:
     lines = relabel(text, change.old_label, plan.label).splitlines()
     entries = read_entries("\n".join(lines))
     template_entry = model.template(entries)
-    new_entries = [
-        line
-        for entry in plan.entries
-        for line in _render_entry(lines, template_entry, change, entry)
-    ]
+    new_entries = []
+    for entry in plan.entries:
+        new_entries += _render_entry(lines, template_entry, change, entry)
     new_entries += [f"title {_LOCAL_TITLE}", f"\t# {model.OWN}local", "\treboot"]
     dropped_lines = model.dropped_lines(entries, change)
     kernel_lines = model.kernel_lines(entries)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from iso_builder.bootconfig import commandline, model
 from iso_builder.bootconfig.model import BootChange, LabelReference, MenuEntry
@@ -122,7 +123,7 @@ def read_entries(text: str) -> tuple[MenuEntry, ...]:
             in_entry = False
     entries = [_parse_entry(lines, first, last) for first, last in spans]
     if not any(entry.is_default for entry in entries):
-        entries = [model.with_default(entry, entry.ident == default) for entry in entries]
+        entries = [replace(entry, is_default=entry.ident == default) for entry in entries]
     return tuple(entries)
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 
 from iso_builder.bootconfig import commandline
@@ -168,35 +168,33 @@ def template(entries: Iterable[MenuEntry]) -> MenuEntry:
     return next((entry for entry in candidates if entry.is_default), candidates[0])
 
 
-def duplicate_checks(entries: Iterable[MenuEntry]) -> list[MenuEntry]:
+def duplicate_checks(entries: Sequence[MenuEntry]) -> list[MenuEntry]:
     """Return the "test this media" entries that equal another entry but for that check.
 
     They become duplicates when an edit turns the media check off.
     """
-    all_entries = list(entries)
 
     def without_media_check(entry: MenuEntry) -> tuple[str, str, tuple[str, ...]]:
         text = commandline.remove_arguments(entry.command_line, *commandline.MEDIA_CHECK)
         return entry.kernel, " ".join(text.split()), entry.initrds
 
-    unchecked = {without_media_check(entry) for entry in all_entries if not entry.checks_medium}
+    unchecked = {without_media_check(entry) for entry in entries if not entry.checks_medium}
     return [
         entry
-        for entry in all_entries
+        for entry in entries
         if entry.checks_medium and without_media_check(entry) in unchecked
     ]
 
 
-def dropped_lines(entries: Iterable[MenuEntry], change: BootChange) -> set[int]:
+def dropped_lines(entries: Sequence[MenuEntry], change: BootChange) -> set[int]:
     """Return the 0-based lines of the entries that an edit removes.
 
     Those are the entries of an earlier b2ct edit and, if the media check is turned off, the entries
     that differ from another one only by that check.
     """
-    all_entries = list(entries)
-    duplicates = [] if change.media_check else duplicate_checks(all_entries)
+    duplicates = [] if change.media_check else duplicate_checks(entries)
     line_indexes: set[int] = set()
-    for entry in all_entries:
+    for entry in entries:
         if entry.is_own or entry in duplicates:
             line_indexes.update(range(entry.first, entry.last + 1))
     return line_indexes
@@ -207,6 +205,28 @@ def kernel_lines(entries: Iterable[MenuEntry]) -> set[int]:
     return {entry.line - 1 for entry in entries if entry.is_installer or entry.is_rescue}
 
 
-def with_default(entry: MenuEntry, is_default: bool) -> MenuEntry:
-    """Return a copy of the entry with ``is_default`` set as given."""
-    return replace(entry, is_default=is_default)
+def grub_entry(
+    lines: list[str], span: range, patterns: Sequence[re.Pattern[str]], ident: str, title: str
+) -> MenuEntry:
+    """Parse an entry of either GRUB. ``patterns`` match its kernel line and its initrd line."""
+    kernel_pattern, initrd_pattern = patterns
+    kernel = command_line = ""
+    initrds: tuple[str, ...] = ()
+    kernel_line = span[0]
+    for line_index in span:
+        if match := kernel_pattern.match(lines[line_index]):
+            kernel = match["kernel"]
+            command_line = match["args"].strip()
+            kernel_line = line_index
+        elif match := initrd_pattern.match(lines[line_index]):
+            initrds = tuple(match["files"].split())
+    return MenuEntry(
+        ident=ident,
+        title=title,
+        kernel=kernel,
+        command_line=command_line,
+        initrds=initrds,
+        line=kernel_line + 1,
+        first=span[0],
+        last=span[-1],
+    )

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import struct
 import sys
 from array import array
-from collections.abc import Iterator
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import BinaryIO
 
 from iso_builder.copying import copy_range, write_all
 from iso_builder.errors import MediaError
@@ -233,46 +231,28 @@ def _write_files(
         copied_bytes += count
         progress("copying files", copied_bytes, total_bytes)
 
-    with ExitStack() as open_source:
-        fd_by_path: dict[Path, int] = {}
-        for file, file_offset in _files_with_offsets(tree, geometry, allocation):
-            source = file.source
-            if isinstance(source, Data):
-                write_all(target, source.content, start + file_offset)
-                report_progress(source.size)
-                continue
-            if source.path not in fd_by_path:
-                # Keep one source open at a time: files come sorted by source, and there may be
-                # thousands.
-                open_source.close()
-                fd_by_path = {source.path: _open_source(source.path)}
-                open_source.callback(os.close, fd_by_path[source.path])
-            copied = copy_range(
-                fd_by_path[source.path],
-                source.offset,
-                target,
-                start + file_offset,
-                source.size,
-                moved=report_progress,
-            )
-            if copied != source.size:
-                raise MediaError(
-                    f"{source.path} ends in the middle of {file.path}",
-                    "the file is truncated: fetch it again, or check it with b2ct base verify",
-                )
-
-
-def _files_with_offsets(
-    tree: FatTree, geometry: Geometry, allocation: _Allocation
-) -> Iterator[tuple[File, int]]:
-    """Yield each non-empty file with its byte offset in the volume, in reading order."""
     for file in _in_reading_order(tree):
-        if file.source.size:
-            yield file, geometry.offset(allocation.first_cluster[file.path])
+        source = file.source
+        if not source.size:
+            continue
+        offset = start + geometry.offset(allocation.first_cluster[file.path])
+        if isinstance(source, Data):
+            write_all(target, source.content, offset)
+            report_progress(source.size)
+            continue
+        with _open_source(source.path) as stream:
+            copied = copy_range(
+                stream.fileno(), source.offset, target, offset, source.size, moved=report_progress
+            )
+        if copied != source.size:
+            raise MediaError(
+                f"{source.path} ends in the middle of {file.path}",
+                "the file is truncated: fetch it again, or check it with b2ct base verify",
+            )
 
 
-def _open_source(path: Path) -> int:
+def _open_source(path: Path) -> BinaryIO:
     try:
-        return os.open(path, os.O_RDONLY)
+        return path.open("rb", buffering=0)
     except OSError as error:
         raise MediaError(f"cannot read {path}: {error.strerror}", "name a readable file") from error

@@ -130,8 +130,8 @@ def test_every_copy_of_the_boot_menu_is_edited(built_iso, style):
     Each menu that is in use gets b2ct's entries, and no menu keeps the old label.
     """
     result = built_iso(style)
-    assert result.layout is LAYOUT_BY_STYLE[style]
     with Image(result.out) as image:
+        assert read_medium(image).layout is LAYOUT_BY_STYLE[style]
         medium = read_medium(image)
         uefi_offset = medium.uefi.offset
     active_configs = [config for config in medium.configs if not config.is_dead]
@@ -218,11 +218,8 @@ def test_the_base_is_untouched_and_builds_are_repeatable(built_iso, style, tmp_p
     assert [path.name for path in tmp_path.iterdir()] == ["again.iso"]
 
 
-def test_build_result_has_size_label_release_and_default_entries(built_iso):
+def test_build_result_has_default_entries(built_iso):
     result = built_iso("el9")
-    assert result.size == result.out.stat().st_size
-    assert result.label == PLAN.label
-    assert result.release == "9.6"
     defaults = [line for line in result.command_lines if line.is_default]
     assert {line.file for line in defaults} == {
         "/EFI/BOOT/BOOT.conf",

@@ -213,7 +213,6 @@ def test_usb_key_larger_than_its_image_has_no_problems(tmp_path):
 
 
 def test_remastered_el7_and_el9_keep_their_detected_layouts(built_iso):
-    assert built_iso("el7").layout is Layout.EL7_8
     assert inspect_iso(built_iso("el7").out).layout is Layout.EL7_8
     assert inspect_iso(built_iso("el9").out).layout is Layout.EL9
 

@@ -22,15 +22,14 @@ FILES = {
 
 def test_usb_image_has_oemdrv_label_and_the_files(tmp_path):
     out = tmp_path / "oemdrv.img"
-    result = build_oemdrv(out, FILES, kind="stick")
+    build_oemdrv(out, FILES, kind="stick")
     assert fattools.probe(out, fattools.PARTITION_OFFSET)["LABEL"] == "OEMDRV"
     assert fattools.probe(out)["PTTYPE"] == "dos"
     volume = fattools.cut_partition(out, tmp_path / "volume")
     fattools.fsck(volume)
     extracted = fattools.extract(volume, tmp_path / "out")
     assert extracted == FILES | {"/b2ct/": b""}
-    assert result.size == out.stat().st_size == 4 << 20
-    assert result.sha256 == fattools.run("sha256sum", out).split()[0]
+    assert out.stat().st_size == 4 << 20
 
 
 def test_iso_has_oemdrv_label_and_rock_ridge_and_joliet_names(tmp_path):
@@ -85,10 +84,10 @@ def test_medium_is_readable_only_by_its_owner(tmp_path, kind):
 
 def test_thousands_of_kickstarts_fit(tmp_path):
     files = {f"/b2ct/node-{i:05}.example.org.cfg": b"k" * 12_000 for i in range(3_000)}
-    result = build_oemdrv(tmp_path / "a", {"/ks.cfg": b""} | files, kind="stick")
+    build_oemdrv(tmp_path / "a", {"/ks.cfg": b""} | files, kind="stick")
     volume = fattools.cut_partition(tmp_path / "a", tmp_path / "volume")
     fattools.fsck(volume)
-    assert result.size < 64 << 20
+    assert (tmp_path / "a").stat().st_size < 64 << 20
 
 
 @pytest.mark.parametrize("kind", ["stick", "iso"])

@@ -63,11 +63,3 @@ def test_child_program_ends_when_b2ct_is_killed(tmp_path: Path) -> None:
         caller.kill()
         caller.wait()
     until("it ended with its caller", lambda: not child.alive)
-
-
-def test_program_is_stopped_at_wall_clock_limit() -> None:
-    """The limit also applies to a program that has closed its stdout."""
-    assert run_program(["echo", "in time"], limit_s=600) == "in time\n"
-    for script in ("exec sleep 600", "exec sleep 600 >&-"):
-        with pytest.raises(MediaError, match=r"sh did not end within 0\.05 seconds"):
-            run_program(["sh", "-c", script], limit_s=0.05)

@@ -15,7 +15,6 @@ import pytest
 
 from iso_builder.bootconfig import dialect_of, label_references, read_entries
 from iso_builder.errors import MediaError
-from iso_builder.layouts import Layout
 from iso_builder.plan import BootEntry, MediaPlan
 from iso_builder.sources import Data, whole_file
 from iso_builder.usb import build_usb_from_files, build_usb_image
@@ -47,17 +46,18 @@ def iso_files(path: Path) -> dict[str, bytes]:
 
 @pytest.fixture(scope="module", params=STYLES)
 def built_usb_key(request, tmp_path_factory):
-    """Build a USB key; return style, base ISO, result, FAT volume file and extracted files."""
+    """Build a USB key; return style, base ISO, image, FAT volume file and extracted files."""
     folder = tmp_path_factory.mktemp(request.param)
     base = cached_base(request.param)
-    result = build_usb_image(base, folder / "key.img", PLAN)
-    volume = fattools.cut_partition(result.out, folder / "volume")
-    return request.param, base, result, volume, fattools.extract(volume, folder / "out")
+    image = folder / "key.img"
+    build_usb_image(base, image, PLAN)
+    volume = fattools.cut_partition(image, folder / "volume")
+    return request.param, base, image, volume, fattools.extract(volume, folder / "out")
 
 
 def test_base_files_are_copied_to_usb_key_byte_for_byte(built_usb_key):
     """Exceptions: CD-only files are dropped, menus are edited, syslinux and plan files added."""
-    _, base, result, _, extracted = built_usb_key
+    _, base, _, _, extracted = built_usb_key
     expected = {
         path: data for path, data in iso_files(base).items() if not CD_ONLY_FILES.fullmatch(path)
     }
@@ -72,18 +72,15 @@ def test_base_files_are_copied_to_usb_key_byte_for_byte(built_usb_key):
     )
     assert {path for path in extracted if not path.endswith("/")} == set(expected) | added_files
     assert {path: extracted[path] for path in PLAN.files} == PLAN.files
-    assert result.base_label == INFO[built_usb_key[0]].label
-    assert result.release == INFO[built_usb_key[0]].version
-    assert (result.layout is Layout.EL6) == (built_usb_key[0] == "el6")
 
 
 def test_volume_passes_fsck_and_has_label_in_both_places(built_usb_key):
     """FAT stores its label in the root folder (LABEL) and in the boot sector (LABEL_FATBOOT)."""
-    _, _, result, volume, _ = built_usb_key
+    _, _, image, volume, _ = built_usb_key
     fattools.fsck(volume)
-    probed = fattools.probe(result.out, fattools.PARTITION_OFFSET)
+    probed = fattools.probe(image, fattools.PARTITION_OFFSET)
     assert (probed["TYPE"], probed["VERSION"]) == ("vfat", "FAT32")
-    assert probed["LABEL"] == probed["LABEL_FATBOOT"] == result.label == LABEL
+    assert probed["LABEL"] == probed["LABEL_FATBOOT"] == LABEL
 
 
 def test_bios_finds_an_active_partition_and_syslinux_on_it(built_usb_key):
@@ -91,13 +88,13 @@ def test_bios_finds_an_active_partition_and_syslinux_on_it(built_usb_key):
 
     FAT32 keeps a backup of its boot sector in sector 6.
     """
-    _, _, result, _, extracted = built_usb_key
-    head = result.out.read_bytes()[: (1 << 20) + 16 * 512]
+    _, _, image, _, extracted = built_usb_key
+    head = image.read_bytes()[: (1 << 20) + 16 * 512]
     mbr_code = Path("/usr/lib/syslinux/mbr/mbr.bin").read_bytes()
     assert head[: len(mbr_code)] == mbr_code
     active, kind, start, sectors = struct.unpack_from("<B3xB3xII", head, 446)
     assert (active, kind, start) == (0x80, 0x0C, 2048)
-    assert (start + sectors) * 512 == result.size == result.out.stat().st_size
+    assert (start + sectors) * 512 == image.stat().st_size
     assert head[462:510] == bytes(48)
     boot_sector = head[1 << 20 :][:512]
     backup_sector = head[(1 << 20) + 6 * 512 :][:512]
@@ -169,10 +166,10 @@ def test_kernel_arguments_point_to_kickstart_and_stage2_on_usb_key(built_usb_key
 
 
 def test_usb_key_image_is_reproducible_in_another_time_zone(built_usb_key, tmp_path, monkeypatch):
-    _, base, result, _, _ = built_usb_key
+    _, base, image, _, _ = built_usb_key
     monkeypatch.setenv("TZ", "Asia/Tokyo")
-    rebuilt = build_usb_image(base, tmp_path / "again.img", PLAN)
-    assert rebuilt.out.read_bytes() == result.out.read_bytes()
+    build_usb_image(base, tmp_path / "again.img", PLAN)
+    assert (tmp_path / "again.img").read_bytes() == image.read_bytes()
 
 
 def test_file_dates_are_1980_instead_of_build_time(built_usb_key):
@@ -182,30 +179,35 @@ def test_file_dates_are_1980_instead_of_build_time(built_usb_key):
 
 
 def test_requested_size_gives_sparse_image_of_that_size(tmp_path):
-    result = build_usb_image(cached_base("el9"), tmp_path / "k", PLAN, size=301 * 10**6)
-    assert result.size == result.out.stat().st_size == 301 * 10**6
-    assert result.out.stat().st_blocks * 512 < 40 << 20
-    fattools.fsck(fattools.cut_partition(result.out, tmp_path / "volume"))
+    build_usb_image(cached_base("el9"), tmp_path / "k", PLAN, size=301 * 10**6)
+    assert (tmp_path / "k").stat().st_size == 301 * 10**6
+    assert (tmp_path / "k").stat().st_blocks * 512 < 40 << 20
+    fattools.fsck(fattools.cut_partition(tmp_path / "k", tmp_path / "volume"))
 
 
 def test_a_serial_console_reaches_menu_and_kernel(tmp_path):
     plan = MediaPlan(LABEL, "T", PLAN.entries, PLAN.files, serial="ttyS1,9600n8")
-    result = build_usb_image(cached_base("el9"), tmp_path / "k", plan)
-    text = fattools.read_file(result.out, "/syslinux/syslinux.cfg").decode()
+    entries = build_usb_image(cached_base("el9"), tmp_path / "k", plan)
+    text = fattools.read_file(tmp_path / "k", "/syslinux/syslinux.cfg").decode()
     assert text.startswith("serial 1 9600\n")
     assert all(
         "console=tty0 console=ttyS1,9600n8" in entry.command_line
-        for entry in result.entries
+        for entry in entries
         if entry.kernel
     )
 
 
 def test_progress_ends_at_total_content_size(tmp_path):
     reports = []
-    result = build_usb_image(
+    build_usb_image(
         cached_base("el9"), tmp_path / "k", PLAN, progress=lambda *report: reports.append(report)
     )
-    assert reports[-1] == ("copying files", result.content, result.content)
+    extracted = fattools.extract(
+        fattools.cut_partition(tmp_path / "k", tmp_path / "v"), tmp_path / "x"
+    )
+    # syslinux adds its ldlinux files after the copy.
+    content = sum(len(data) for path, data in extracted.items() if "ldlinux" not in path.lower())
+    assert reports[-1] == ("copying files", content, content)
 
 
 # Refused inputs and outputs.
@@ -305,10 +307,10 @@ def test_symlinks_to_files_are_replaced_by_copies(tmp_path):
     tree.mkdir()
     (tree / "also").symlink_to("../images/pxeboot/../install.img")
     (tree / "chain").symlink_to("also")
-    result = build_usb_image(modified_base(tmp_path, "-map", tree, "/x"), tmp_path / "k", PLAN)
-    install = fattools.read_file(result.out, "/images/install.img")
-    assert fattools.read_file(result.out, "/x/also") == install
-    assert fattools.read_file(result.out, "/x/chain") == install
+    build_usb_image(modified_base(tmp_path, "-map", tree, "/x"), tmp_path / "k", PLAN)
+    install = fattools.read_file(tmp_path / "k", "/images/install.img")
+    assert fattools.read_file(tmp_path / "k", "/x/also") == install
+    assert fattools.read_file(tmp_path / "k", "/x/chain") == install
 
 
 def test_names_that_differ_only_by_case_are_refused(tmp_path):
@@ -455,7 +457,8 @@ def test_killed_build_leaves_no_partial_image_and_next_build_cleans_up(tmp_path,
             builder.wait(timeout=delay_ms / 1000)
         except subprocess.TimeoutExpired:
             builder.kill()
-    reference = build_usb_image(base, tmp_path / "reference.img", PLAN).out.read_bytes()
+    build_usb_image(base, tmp_path / "reference.img", PLAN)
+    reference = (tmp_path / "reference.img").read_bytes()
     if (out / "key.img").exists():
         assert (out / "key.img").read_bytes() == reference
     build_usb_image(base, out / "key.img", PLAN)
@@ -496,12 +499,12 @@ LOOSE_FILE_OPTIONS = {
 
 def test_usb_key_from_loose_files_has_files_and_grub_and_syslinux_menus(tmp_path):
     files = loose_files(tmp_path)
-    result = build_usb_from_files(
+    build_usb_from_files(
         files, tmp_path / "k", DEBIAN_PLAN, arguments="vga=788",
         rescue_arguments="rescue/enable=true",
         **LOOSE_FILE_OPTIONS,
     )  # fmt: skip
-    volume = fattools.cut_partition(result.out, tmp_path / "volume")
+    volume = fattools.cut_partition(tmp_path / "k", tmp_path / "volume")
     fattools.fsck(volume)
     extracted = fattools.extract(volume, tmp_path / "out")
     assert extracted["/install/vmlinuz"] == (tmp_path / "vmlinuz").read_bytes()
@@ -517,27 +520,27 @@ def test_usb_key_from_loose_files_has_files_and_grub_and_syslinux_menus(tmp_path
     assert "  initrd /install/initrd.gz,/b2ct/n1.cpio\n" in bios
     assert "  append vga=788 auto=true file=/preseed.cfg\n" in bios
     assert "  append vga=788 rescue/enable=true\n" in bios
-    assert fattools.probe(result.out, fattools.PARTITION_OFFSET)["LABEL"] == "B2CT-DEB"
+    assert fattools.probe(tmp_path / "k", fattools.PARTITION_OFFSET)["LABEL"] == "B2CT-DEB"
 
 
 def test_generated_grub_menu_passes_grub_script_check(tmp_path):
-    result = build_usb_from_files(
+    build_usb_from_files(
         loose_files(tmp_path),
         tmp_path / "k",
         DEBIAN_PLAN,
         rescue_arguments="rescue/enable=true",
         **LOOSE_FILE_OPTIONS,
     )
-    (tmp_path / "grub.cfg").write_bytes(fattools.read_file(result.out, "/EFI/debian/grub.cfg"))
+    (tmp_path / "grub.cfg").write_bytes(fattools.read_file(tmp_path / "k", "/EFI/debian/grub.cfg"))
     fattools.run("grub-script-check", tmp_path / "grub.cfg")
 
 
 def test_plain_installer_entry_can_be_left_out_of_menu(tmp_path):
-    result = build_usb_from_files(
+    entries = build_usb_from_files(
         loose_files(tmp_path), tmp_path / "k", DEBIAN_PLAN, plain_entry=False, **LOOSE_FILE_OPTIONS
     )
-    assert [entry.title for entry in result.entries if entry.kernel] == ["Install n1", "Install n2"]
-    (tmp_path / "grub.cfg").write_bytes(fattools.read_file(result.out, "/EFI/debian/grub.cfg"))
+    assert [entry.title for entry in entries if entry.kernel] == ["Install n1", "Install n2"]
+    (tmp_path / "grub.cfg").write_bytes(fattools.read_file(tmp_path / "k", "/EFI/debian/grub.cfg"))
     fattools.run("grub-script-check", tmp_path / "grub.cfg")
 
 

@@ -59,13 +59,13 @@ def assert_valid_or_refused(style, damage):
         out = folder / "out"
         out.mkdir()
         try:
-            result = build_usb_image(base, out / "key.img", PLAN)
+            build_usb_image(base, out / "key.img", PLAN)
         except MediaError as error:
             assert error.message
             assert list(out.iterdir()) == []
         else:
             assert [path.name for path in out.iterdir()] == ["key.img"]
-            fattools.fsck(fattools.cut_partition(result.out, folder / "volume"))
+            fattools.fsck(fattools.cut_partition(out / "key.img", folder / "volume"))
 
 
 @settings(max_examples=25)
