@@ -29,7 +29,8 @@ from pykickstart.parser import KickstartParser  # noqa: E402
 from pykickstart.version import makeVersion  # noqa: E402
 
 from b2ct.load import load_site  # noqa: E402
-from b2ct.render import NoHashes, render_all  # noqa: E402
+from b2ct.load.vault import Secrets  # noqa: E402
+from b2ct.render import render_all  # noqa: E402
 from benchmarks.sites import site_text  # noqa: E402
 
 NODE_COUNTS = (10, 100, 1_000, 5_000)
@@ -80,14 +81,14 @@ def table_row(count: int, rounds: int) -> str:
     # Skip Debian's preseed files, which have no pykickstart handler.
     texts = [
         (rendered.release.handler, rendered.text)
-        for rendered in render_all(site, NoHashes())
+        for rendered in render_all(site, Secrets("site"))
         if rendered.release.handler
     ]
     render_times = []
     parse_times = []
     for _ in range(rounds):
         parse_times.append(timed(lambda: bare_parse_all(texts, processes)))
-        render_times.append(timed(lambda: render_all(site, NoHashes())))
+        render_times.append(timed(lambda: render_all(site, Secrets("site"))))
     render_s = statistics.median(render_times)
     parse_s = statistics.median(parse_times)
     return (

@@ -4,12 +4,11 @@
 family of releases has a package here (:mod:`b2ct.render.families`).
 """
 
-from b2ct.render.rendered import Hashes, NoHashes, Rendered
+from b2ct.render.rendered import Hashes, Rendered
 from b2ct.render.run import choose_nodes, render_all, render_node, render_site
 
 __all__ = [
     "Hashes",
-    "NoHashes",
     "Rendered",
     "choose_nodes",
     "render_all",

@@ -19,18 +19,6 @@ class Hashes(Protocol):
         """Return GRUB's PBKDF2 hash of the boot loader's password, None if it has none."""
 
 
-class NoHashes:
-    """A source of password hashes for use without a vault. It has none, so only ssh keys work."""
-
-    def hashed(self, account: str) -> str | None:
-        """Return None, which locks the account's password."""
-        return None
-
-    def bootloader_hash(self) -> str | None:
-        """Return None, so the boot loader gets no password."""
-        return None
-
-
 @dataclass(frozen=True)
 class Rendered:
     """One kickstart or preseed.

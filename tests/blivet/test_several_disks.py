@@ -6,8 +6,9 @@ import copy
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site, VolumePurpose
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.storage import needed_mib
 from b2ct.render.parts import MIB, MIN_REST_MIB, disk_rows, size_mib
@@ -72,7 +73,7 @@ def run_pre_script(folder, major, disk_setup):
         for row in rows:
             _, _, _, mib, *_, name = row.split(",")
             server.disk(name, int(mib) / 1024, serial=name)
-        server.start(script(render_node(site, node, NoHashes()), "%pre"), "dash")
+        server.start(script(render_node(site, node, Secrets("site")), "%pre"), "dash")
         assert server.finish() == 0, server.log()
     finally:
         server.close()

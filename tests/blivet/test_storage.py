@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site, Volume, VolumePurpose
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from b2ct.render.el.facts import FACTS, ReleaseFacts
 from b2ct.render.el.storage import needed_mib
 from b2ct.render.environment import raw
@@ -116,7 +117,7 @@ def render_pre_script(major: int, volumes_name: str) -> tuple[str, dict[str, Vol
     site_data["hardware"]["control"]["volumes"] = VOLUMES[volumes_name]
     site = Site.model_validate(site_data)
     node = site.resolved["control1"]
-    return script(render_node(site, node, NoHashes()), "%pre"), dict(node.volumes)
+    return script(render_node(site, node, Secrets("site")), "%pre"), dict(node.volumes)
 
 
 def start_pre_script(folder: Path, major: int, *, efi: bool, hardware_name: str) -> StorageCase:

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.load import load_site
-from b2ct.render import NoHashes
+from b2ct.load.vault import Secrets
 from tests.boot.archive import ProxyArchive
 from tests.boot.diskview import gpt
 from tests.boot.installer import (
@@ -134,7 +134,7 @@ def usb_key_and_log(tmp_path_factory):
     with SystemLog(folder / "syslog") as log, proxy_archive(lean=True) as mirror:
         # These guests need no CPU vulnerability mitigations, and run faster without them.
         arguments = f"mitigations=off {log.arguments}"
-        yield build_site_usb_key(folder, site_text(mirror), NoHashes(), mirror, arguments), log
+        yield build_site_usb_key(folder, site_text(mirror), Secrets("site"), mirror, arguments), log
 
 
 def test_known_server_partitions_unattended_over_bond_in_bios(
@@ -242,7 +242,7 @@ def test_debian_12_installer_boots_in_uefi_and_fetches_components(tmp_path: Path
         usb_key = build_site_usb_key(
             tmp_path,
             site_text(mirror, "debian-12"),
-            NoHashes(),
+            Secrets("site"),
             mirror,
             f"mitigations=off {log.arguments}",
             release="debian-12",

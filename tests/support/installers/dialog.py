@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_site
+from b2ct.render import render_site
 from tests.support.doubles.fake_server import script
 
 #: For tests that wait for real timeouts: only bash runs in the fast tier.
@@ -60,4 +61,4 @@ def render_with_questions(site_data, *questions):
     """Render the whole-site kickstart with ``install.ask`` set to these questions."""
     site_data["install"]["ask"] = list(questions)
     site = Site.model_validate(site_data)
-    return render_site(site, site.resolved["control1"].release, NoHashes())
+    return render_site(site, site.resolved["control1"].release, Secrets("site"))

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node, render_site
+from b2ct.render import render_node, render_site
 from tests.support.doubles.fake_server import FakeServer
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
@@ -30,13 +31,13 @@ def example_site():
 @pytest.fixture(scope="session")
 def site_ks(example_site):
     """The whole-site kickstart for the example site's AlmaLinux 9 nodes."""
-    return render_site(example_site, example_site.resolved["control1"].release, NoHashes())
+    return render_site(example_site, example_site.resolved["control1"].release, Secrets("site"))
 
 
 @pytest.fixture(scope="session")
 def node_ks(example_site):
     """The kickstart for the example site's node control1."""
-    return render_node(example_site, example_site.resolved["control1"], NoHashes())
+    return render_node(example_site, example_site.resolved["control1"], Secrets("site"))
 
 
 @pytest.fixture

@@ -28,9 +28,10 @@ def assert_script_stops(server, console, *messages):
 
 def kickstart_with_disk(site_data, disk, name="control1"):
     """Render a node's kickstart with its ``disk`` setting replaced."""
+    from b2ct.load.vault import Secrets
     from b2ct.model import Site
-    from b2ct.render import NoHashes, render_node
+    from b2ct.render import render_node
 
     site_data["nodes"][name]["disk"] = disk
     site = Site.model_validate(site_data)
-    return render_node(site, site.resolved[name], NoHashes())
+    return render_node(site, site.resolved[name], Secrets("site"))

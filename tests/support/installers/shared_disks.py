@@ -6,8 +6,9 @@ import copy
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import ReleaseId, Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.debian_installer import FakeDebianInstaller
 
@@ -50,7 +51,7 @@ class DiskSelection:
     def __call__(self, release, disk=None, shell="bash"):
         """Start the disk selection for control1, optionally with another ``disk`` setting."""
         site = site_with_shared_disks(self.site_data, release, disk)
-        rendered = render_node(site, site.resolved["control1"], NoHashes())
+        rendered = render_node(site, site.resolved["control1"], Secrets("site"))
         if release is EL:
             self.server.start(script(rendered, "%pre"), shell)
             return

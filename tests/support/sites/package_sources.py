@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from b2ct.load import load_site
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node, render_site
+from b2ct.render import render_node, render_site
 from tests.support.sites.site_texts import BASE
 
 
@@ -24,6 +25,6 @@ def write_and_load(folder: Path, content: str) -> Site:
 def installer_texts(site: Site, node_name: str) -> list[str]:
     """Return the kickstart or preseed for a single node, and that for the whole site."""
     node = site.resolved[node_name]
-    for_node = render_node(site, node, NoHashes())
-    for_site = render_site(site, node.release, NoHashes())
+    for_node = render_node(site, node, Secrets("site"))
+    for_site = render_site(site, node.release, Secrets("site"))
     return [for_node.text, for_site.text]

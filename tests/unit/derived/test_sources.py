@@ -14,9 +14,10 @@ from b2ct.image.workers.debian import RELEASE, build_worker
 from b2ct.image.workers.el import worker_kickstart
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site, read_site
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES, Release, ReleaseId
 from b2ct.model.opennebula.lines import LINES
-from b2ct.render import NoHashes, render_all, render_site
+from b2ct.render import render_all, render_site
 from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
 from tests.opennebula.build import UPSTREAM_FOLDERS
@@ -230,9 +231,9 @@ def test_rendering_install_media_refuses_mirror_url_with_password(
     mirrors = f"mirrors: {{{release}: {{{mirror.format(f'ada:{TOKEN}@')}}}}}"
     site = write_and_load(tmp_path, site_text_with(release, "", mirrors))
     with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as per_node_error:
-        render_all(site, NoHashes())
+        render_all(site, Secrets("site"))
     with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as site_wide_error:
-        render_site(site, site.resolved["node1"].release, NoHashes())
+        render_site(site, site.resolved["node1"].release, Secrets("site"))
     assert TOKEN not in f"{vars(per_node_error.value)}{vars(site_wide_error.value)}"
 
 

@@ -12,7 +12,8 @@ import yaml
 from b2ct.commands import discover as command
 from b2ct.load import load_site
 from b2ct.load.edit import remove_entry
-from b2ct.render import NoHashes, render_site
+from b2ct.load.vault import Secrets
+from b2ct.render import render_site
 from tests.support.doubles.fake_server import FakeServer, script
 from tests.support.sites.discover import discover
 from tests.support.sites.site_texts import SSH_KEY
@@ -154,7 +155,7 @@ def test_the_installer_finds_a_disk_behind_an_expander(
         fake_server.nic("eno1", "52:54:00:20:09:01")
         fake_server.disk("sda", 447, serial="S1", bus="pci0/host0/expander-0:0/target0:0:0")
         fake_server.start(
-            script(render_site(site, site.resolved["node2"].release, NoHashes()), "%pre")
+            script(render_site(site, site.resolved["node2"].release, Secrets("site")), "%pre")
         )
         assert fake_server.finish() == 0, fake_server.log()
     finally:

@@ -6,8 +6,9 @@ import re
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.render import NoHashes, render_site
+from b2ct.render import render_site
 from b2ct.render.environment import raw
 from tests.support.installers.arrays import physical_volume, raid_members
 from tests.support.installers.debian_installer import (
@@ -192,7 +193,7 @@ def mixed_preseeds():
     """Return the preseeds of a site with Debian 12 on node1 and Debian 13 on the others."""
     site = debian_site(ReleaseId.DEBIAN_13, nodes__node1__release="debian-12")
     return [
-        render_site(site, RELEASES[release_id], NoHashes())
+        render_site(site, RELEASES[release_id], Secrets("site"))
         for release_id in (ReleaseId.DEBIAN_12, ReleaseId.DEBIAN_13)
     ]
 

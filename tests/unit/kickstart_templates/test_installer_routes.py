@@ -6,8 +6,9 @@ import subprocess
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from tests.support.doubles.fake_server import script
 from tests.support.installers.debian_installer import FakeDebianInstaller, render_preseed
 from tests.support.installers.dialog import InstallerDialog, render_with_questions
@@ -77,7 +78,7 @@ def test_anaconda_sets_routes_on_vlan_device_with_short_enough_name(
     """The VLAN device is named vlan103 if NIC.103 would exceed Linux's 15 characters."""
     site = site_with_vlan(site_data)
     set_up_as_node1(fake_server, site, nic)
-    run_pre_script(fake_server, render_node(site, site.resolved["node1"], NoHashes()))
+    run_pre_script(fake_server, render_node(site, site.resolved["node1"], Secrets("site")))
     assert f"--interfacename={device} " in fake_server.written("network.ks")
     assert routes_set_by_hook(fake_server, nic) == []
     assert routes_set_by_hook(fake_server, device) == [
@@ -110,7 +111,9 @@ def test_infiniband_is_configured_even_if_installer_cannot_see_nic(fake_server):
     """The fake server lacks the InfiniBand NIC; the new system still gets its keyfile."""
     site = site_with_layout("infiniband", "almalinux-9")
     set_up_as_node1(fake_server, site, "eno1")
-    keyfiles = run_pre_script(fake_server, render_node(site, site.resolved["node1"], NoHashes()))
+    keyfiles = run_pre_script(
+        fake_server, render_node(site, site.resolved["node1"], Secrets("site"))
+    )
     assert "\ntype=infiniband\n" in keyfiles["b2ct-ib0.nmconnection"]
     assert fake_server.written("root/etc/modules-load.d/b2ct-infiniband.conf") == "ib_ipoib\n"
     assert not (fake_server.root / DISPATCHER_HOOK).exists()
@@ -119,7 +122,7 @@ def test_infiniband_is_configured_even_if_installer_cannot_see_nic(fake_server):
 def test_centos_7_gets_network_scripts_route_files():
     """``@{nic:...}`` and ``@<...>`` are placeholders for device names that %pre fills in."""
     site = site_with_layout("vlan-on-long-card", "centos-7")
-    text = render_node(site, site.resolved["node1"], NoHashes()).text
+    text = render_node(site, site.resolved["node1"], Secrets("site")).text
     assert f"network-scripts/route-@<@{{nic:{LONG_NIC_NAME}}}.103>" in text
     assert "'10.0.0.0/8 via 10.20.0.254 dev @<" in text
 

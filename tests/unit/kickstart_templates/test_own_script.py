@@ -10,7 +10,8 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.load import load_site
-from b2ct.render import NoHashes, render_all
+from b2ct.load.vault import Secrets
+from b2ct.render import render_all
 from tests.support.deploy.fixtures import EXAMPLE, PASSWORD, SECRET
 from tests.support.doubles.fake_server import script
 from tests.support.installers import scratch
@@ -66,7 +67,7 @@ def new_system(tmp_path, chroot_programs):
 
 def run_script_post(folder: Path, new_system: scratch.ScratchRoot):
     """Run the ``%post`` section that contains node1's custom script in the new system."""
-    (kickstart,) = render_all(load_site(folder), NoHashes(), ["node1"])
+    (kickstart,) = render_all(load_site(folder), Secrets("site"), ["node1"])
     # The script's section is second to last: the last only removes the unfinished-install marker.
     assert kickstart.text.split("\n%post")[-2].startswith(" --erroronfail\n")
     new_system.write("tmp/post", script(kickstart, "%post", -2))
@@ -105,7 +106,7 @@ def test_debian_runs_script_in_chroot_and_returns_its_status(
     b2ct's own set-up (``/bin/sh -eu``) passes through the same ``chroot``, and always succeeds.
     """
     folder = site_with_script(tmp_path, SCRIPT.encode(), "debian-12")
-    (preseed,) = render_all(load_site(folder), NoHashes(), ["node1"])
+    (preseed,) = render_all(load_site(folder), Secrets("site"), ["node1"])
     set_up_node1(fake_server)
     fake_server.nic("ens1f0x", "52:54:00:20:01:12")
     fake_server.nic("ens1f1x", "52:54:00:20:01:13")

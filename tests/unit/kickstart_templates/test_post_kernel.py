@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, kernel, render_node
+from b2ct.render import kernel, render_node
 from tests.support.doubles.fake_server import script
 from tests.support.installers.scratch import ScratchRoot, copy_programs
 
@@ -60,7 +61,7 @@ def test_post_restores_exact_kernel_arguments_of_site_file(
     new_system.write("entry", f"ro {anaconda_args} rd.lvm.lv=b2ct/root\n")
     for file in kernel.el_arguments_files(site, node):
         new_system.write(file.path, file.text({}))
-    new_system.write("tmp/post", script(render_node(site, node, NoHashes()), "%post", 1))
+    new_system.write("tmp/post", script(render_node(site, node, Secrets("site")), "%post", 1))
     result = new_system.run("/bin/sh", "/tmp/post")
     assert (result.returncode, result.stderr) == (0, "")
     assert new_system.read("entry") == f"ro rd.lvm.lv=b2ct/root {expected}\n"

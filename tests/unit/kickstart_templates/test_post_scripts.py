@@ -14,8 +14,9 @@ from datetime import UTC, datetime
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Kind, Site
-from b2ct.render import NoHashes, Rendered, render_node
+from b2ct.render import Rendered, render_node
 from b2ct.render.el.facts import FACTS, NetworkFiles
 from tests.support.doubles.fake_server import FakeServer, script
 from tests.support.installers.cases import (
@@ -204,7 +205,7 @@ class TestPostNochroot:
         volumes["database"]["size"] = "rest"
         volumes["meta"] = {"purpose": "drbd", "size": "1GiB"}
         site = Site.model_validate(site_data)
-        install = start_install(render_node(site, site.resolved["control1"], NoHashes()))
+        install = start_install(render_node(site, site.resolved["control1"], Secrets("site")))
         assert install.run_post_nochroot(0) == 0, install.server.log()
         lvcreate_args = [
             line.split("signatures y ")[1]

@@ -12,8 +12,9 @@ from functools import cache
 import pexpect
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.render import NoHashes, render_site
+from b2ct.render import render_site
 from tests.support.doubles.fake_server import real_pv, script
 from tests.support.installers.debian_installer import disk_ends_digest
 from tests.support.installers.image_step import installer, preseed  # noqa: F401 - fixtures
@@ -38,7 +39,7 @@ def render_installer(release, *disk):
     """
     disk_settings = {key: dict(value) if key == "rule" else value for key, value in disk}
     site = debian_site(release, hardware__hypervisor__disk=disk_settings, install__ask_timeout=60)
-    return render_site(site, RELEASES[release], NoHashes())
+    return render_site(site, RELEASES[release], Secrets("site"))
 
 
 class InstallDriver:

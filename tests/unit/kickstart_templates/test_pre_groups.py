@@ -7,8 +7,9 @@ import subprocess
 import pytest
 
 from b2ct.data import data_folder
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, el, render_node
+from b2ct.render import el, render_node
 from tests.support.doubles.fake_server import SHELLS, script
 from tests.support.installers.arrays import physical_volume, raid_members
 from tests.support.installers.known_servers import assert_script_stops, set_up_control1
@@ -50,7 +51,7 @@ def start_pre(fake_server, site_data, console):
             "volumes": {"root": {"size": "20GiB", "mount": "/"}, "images": images | {"keep": keep}},
         }
         site = Site.model_validate(site_data)
-        rendered = render_node(site, site.resolved["control1"], NoHashes())
+        rendered = render_node(site, site.resolved["control1"], Secrets("site"))
         fake_server.start(script(rendered, "%pre"), shell)
         return rendered
 

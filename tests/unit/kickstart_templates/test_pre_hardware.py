@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from b2ct.load import load_site
+from b2ct.load.vault import Secrets
 from b2ct.model import Kind, Site
-from b2ct.render import NoHashes, render_node, render_site
+from b2ct.render import render_node, render_site
 from tests.support.doubles.fake_server import SHELLS, FakeServer, script
 from tests.support.installers.cases import rendered_kickstart
 from tests.support.installers.debian_installer import FakeDebianInstaller, set_up_node1
@@ -106,7 +107,9 @@ def test_variables_or_kernel_arguments_relax_requirements(fake_server, tmp_path,
     fake_server.disk("nvme0n1", 894)
     set_memory_and_cpu(fake_server, 1000, FLAGS_WITHOUT_VIRT)
     narrowed = site.narrowed(["node1"])
-    fake_server.start(script(render_node(narrowed, site.resolved["node1"], NoHashes()), "%pre"))
+    fake_server.start(
+        script(render_node(narrowed, site.resolved["node1"], Secrets("site")), "%pre")
+    )
     assert fake_server.finish() == 0, fake_server.log()
 
 
@@ -125,7 +128,7 @@ def test_unknown_server_must_meet_requirements_of_chosen_role(fake_server, conso
     fake_server.key()
     fake_server.disk("sda", 894)
     set_memory_and_cpu(fake_server, 4000, FLAGS_WITHOUT_VIRT)
-    kickstart = render_site(site, site.resolved["node1"].release, NoHashes())
+    kickstart = render_site(site, site.resolved["node1"].release, Secrets("site"))
     fake_server.start(script(kickstart, "%pre"))
     console.expect.expect_exact("Number [2]:")
     console.expect.send("1\n")
@@ -182,7 +185,7 @@ def test_bios_refuses_4k_sectors_on_mirror_but_not_on_data_disk(
         fake_server.disk(
             name, 447, serial=name, attributes=SECTORS_4K if name == disk_with_4k else {}
         )
-    fake_server.start(script(render_node(site, site.resolved["control1"], NoHashes()), "%pre"))
+    fake_server.start(script(render_node(site, site.resolved["control1"], Secrets("site")), "%pre"))
     if disk_with_4k == "sdb":
         assert_refused(fake_server, console, "sdb has sectors of 4096 bytes")
     else:
@@ -206,7 +209,7 @@ def test_unknown_server_with_4k_sectors_is_refused_under_bios(fake_server, conso
     fake_server.nic("eno1", "aa:00:00:00:00:09")
     fake_server.key()
     fake_server.disk("sda", 894, attributes=SECTORS_4K)
-    kickstart = render_site(site, site.resolved["node1"].release, NoHashes())
+    kickstart = render_site(site, site.resolved["node1"].release, Secrets("site"))
     fake_server.start(script(kickstart, "%pre"))
     console.expect.expect_exact("Host name")
     console.expect.send("\n")

@@ -6,8 +6,9 @@ import subprocess
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Kind, Site
-from b2ct.render import NoHashes, render_site
+from b2ct.render import render_site
 from tests.support.installers.cases import EL_RELEASES, rendered_kickstart
 from tests.support.installers.script_lint import extract_scripts, shellcheck
 
@@ -18,7 +19,7 @@ def test_complete_scripts_pass_shellcheck(tmp_path, site_data):
     """This kickstart includes the optional code for unknown servers and for several disks."""
     site_data["hardware"]["control"]["disk"] = {"raid": 1, "rule": {"type": "ssd"}, "count": 2}
     site = Site.model_validate(site_data)
-    kickstart = render_site(site, site.resolved["control1"].release, NoHashes())
+    kickstart = render_site(site, site.resolved["control1"].release, Secrets("site"))
     assert "\nis_group_kept() {" in kickstart.text
     shellcheck(*extract_scripts(kickstart, tmp_path))
 

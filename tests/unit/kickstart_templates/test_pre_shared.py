@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES
-from b2ct.render import NoHashes, render_site
+from b2ct.render import render_site
 from tests.support.doubles.fake_server import script
 from tests.support.installers.debian_installer import FakeDebianInstaller
 from tests.support.installers.dialog import (
@@ -177,7 +178,7 @@ class TestUnknownServer:
 
     def site_installer(self, raw, release):
         """Render the whole-site installer from the site data ``raw``, with shared disks added."""
-        return render_site(site_with_shared_disks(raw, release), RELEASES[release], NoHashes())
+        return render_site(site_with_shared_disks(raw, release), RELEASES[release], Secrets("site"))
 
     @EVERY_SHELL_SLOW_TIMEOUTS
     def test_unattended_install_does_not_choose_shared_disk(

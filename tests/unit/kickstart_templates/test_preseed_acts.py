@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from b2ct.render import NoHashes
+from b2ct.load.vault import Secrets
 from tests.support.doubles.fake_server import GIB, real_pv
 from tests.support.installers.debian_installer import (
     MIB,
@@ -383,4 +383,4 @@ def test_no_password_hash_reaches_installer_log_or_state(fake_server, preseed):
         installer.run_step(step)
         assert "$6$" not in fake_server.log()
     assert "$6$" not in fake_server.written("log") and "$6$" not in fake_server.written("state")
-    assert NoHashes().hashed("root") is None
+    assert Secrets("site").hashed("root") is None

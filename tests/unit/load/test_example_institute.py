@@ -4,14 +4,15 @@ from pathlib import Path
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.render import NoHashes, render_node
+from b2ct.load.vault import Secrets
+from b2ct.render import render_node
 
 SITE_DIR = Path(__file__).parents[3] / "inventories" / "example-institute"
 
 
 def test_kickstart_has_raid_proxy_route_and_iommu_settings():
     site = load_site(SITE_DIR)
-    kickstart = render_node(site, site.resolved["gpu2"], NoHashes()).text
+    kickstart = render_node(site, site.resolved["gpu2"], Secrets("site")).text
     for expected in (
         "--level=RAID1",
         "--level=RAID6",

@@ -17,11 +17,11 @@ from b2ct.image import build as build_module
 from b2ct.image.recipe import Recipe, system_recipe
 from b2ct.image.store import Image, stored_images
 from b2ct.load import load_site
+from b2ct.load.vault import Secrets
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.plan import refuse_for_preseed, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Disk, Drive, ReleaseId, Volume
-from b2ct.render import NoHashes
 from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
 from tests.support.media.image_key import EXAMPLE, REPOSITORY_KEY, store, store_fake_image
@@ -189,9 +189,9 @@ def test_image_needs_mdadm_only_if_site_uses_raid(tmp_path: Path) -> None:
     request = MediumRequest(("cache1",))
     out = tmp_path / "key.img"
     with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):
-        make_usb_from_image(raid_site, NoHashes(), request, stored_images(), out, keys={})
+        make_usb_from_image(raid_site, Secrets("site"), request, stored_images(), out, keys={})
     assert not out.exists()
-    make_usb_from_image(plain_site, NoHashes(), request, stored_images(), out, keys={})
+    make_usb_from_image(plain_site, Secrets("site"), request, stored_images(), out, keys={})
     refuse_for_preseed(select_nodes(plain_site, request))
     with pytest.raises(B2ctError, match=r"installer cannot set up .*: disk.raid \(cache1\)"):
         refuse_for_preseed(select_nodes(raid_site, request))

@@ -14,8 +14,9 @@ from jinja2.nativetypes import NativeEnvironment
 from b2ct.inventory import inventory
 from b2ct.inventory.roles.cache import stratum_ones
 from b2ct.load import read_site
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from tests.support.sites.ipv6_only import without_ipv4
 from tests.support.sites.site_texts import notes_of, problems_of
 
@@ -28,7 +29,7 @@ def test_installers_and_roles_get_no_ipv4_address(tmp_path: Path) -> None:
     read_site(file)
     site = Site.model_validate(without_ipv4())
     for name, node in site.resolved.items():
-        installer_text = render_node(site, node, NoHashes()).text
+        installer_text = render_node(site, node, Secrets("site")).text
         address_lines = [
             line
             for line in installer_text.splitlines()

@@ -12,10 +12,11 @@ from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, read_site
+from b2ct.load.vault import Secrets
 from b2ct.media.plan import boot_menu, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.render import NoHashes, render_all
+from b2ct.render import render_all
 from iso_builder.bootconfig.model import BootChange
 from iso_builder.plan import MediaPlan
 from tests.support.sites.cloud_sites import write_site
@@ -149,7 +150,7 @@ def test_kickstart_has_the_kernel_arguments_of_its_own_node() -> None:
         "kernel_arguments: [a=1]", "serial_console: ttyS1", "serial_console: ttyS0"
     )
     control_kickstart, node_kickstart = (
-        rendered.text for rendered in render_all(console_site, NoHashes(), jobs=1)
+        rendered.text for rendered in render_all(console_site, Secrets("site"), jobs=1)
     )
     assert '--append="console=tty0 console=ttyS0 a=1"' in control_kickstart
     assert '--append="console=tty0 console=ttyS1 a=1"' in node_kickstart

@@ -16,10 +16,11 @@ from b2ct.image.recipe import system_recipe
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
+from b2ct.load.vault import Secrets
 from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.nodes.proxy import matches_destination
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from b2ct.shared import package_access
 from tests.support.sites.proxy import CA, PEM, load_with_ca, site_text_with
 from tests.support.sites.site_texts import BASE, notes_of, problems_of
@@ -41,7 +42,7 @@ DEBIAN_NODE = """\
 
 def render_answer_file(site: Site, name: str = "") -> str:
     """Return a node's kickstart or preseed, validated by pykickstart and the linters."""
-    return render_node(site, site.resolved[name or next(iter(site.nodes))], NoHashes()).text
+    return render_node(site, site.resolved[name or next(iter(site.nodes))], Secrets("site")).text
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from b2ct.load.vault import Secrets
 from b2ct.model import Kind, Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from b2ct.render.el import text_problems
 from tests.support.installers.cases import rendered_kickstart
 
@@ -296,8 +297,8 @@ def test_admin_full_name_cannot_inject_kickstart_lines_or_options(comment, examp
     from pykickstart.parser import KickstartParser
     from pykickstart.version import makeVersion
 
-    text = render_node(site, node, NoHashes()).text
-    assert text.count("\n") == render_node(example_site, node, NoHashes()).text.count("\n")
+    text = render_node(site, node, Secrets("site")).text
+    assert text.count("\n") == render_node(example_site, node, Secrets("site")).text.count("\n")
     handler = makeVersion("RHEL9")
     KickstartParser(handler, missingIncludeIsFatal=False).readKickstartFromString(text)
     assert handler.user.userList[0].gecos == comment

@@ -11,8 +11,9 @@ import pytest
 from b2ct import __version__
 from b2ct.data import data_folder
 from b2ct.errors import B2ctError
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.render import NoHashes, render_all, render_node, render_site
+from b2ct.render import render_all, render_node, render_site
 from b2ct.render.environment import SCRIPT_MARK, carried, raw
 from tests.support.installers.preseed import HASH, RootOnlyHashes, debian_site, embedded_script
 
@@ -101,7 +102,7 @@ def test_embedded_script_is_not_parsed_as_debconf_answers():
     The installer's debconf-set-selections (preseed-common) drops comment lines first. All that
     remains must be ``d-i`` answers, none continued with a backslash.
     """
-    text = render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
+    text = render_all(debian_site(ReleaseId.DEBIAN_13), Secrets("site"), ["node1"])[0].text
     answer_lines = [line for line in text.splitlines() if not re.match(r"#|\s*$", line)]
     assert answer_lines and all(line.startswith("d-i ") for line in answer_lines)
     assert not [line for line in answer_lines if line.endswith("\\")]
@@ -115,7 +116,7 @@ def test_password_hash_is_only_in_script_not_in_debconf_answers():
 
 def test_early_command_extracts_embedded_script_under_busybox(tmp_path):
     """Run the preseed's own ``early_command`` in the shell that the installer uses."""
-    text = render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
+    text = render_all(debian_site(ReleaseId.DEBIAN_13), Secrets("site"), ["node1"])[0].text
     command = next(line for line in text.splitlines() if "preseed/early_command" in line)
     command = command.split(" string ", 1)[1].partition(" && sh ")[0]
     command = command.replace("/tmp/b2ct", f"{tmp_path}/b2ct").replace(
@@ -192,7 +193,9 @@ VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", 
 )
 def test_site_settings_appear_in_preseed(changes, expected):
     """A key of ``changes`` is a path in site.yml, with ``__`` between its parts."""
-    text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), NoHashes(), ["node1"])[0].text
+    text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), Secrets("site"), ["node1"])[
+        0
+    ].text
     for snippet in expected:
         assert snippet in text
 
@@ -200,7 +203,7 @@ def test_site_settings_appear_in_preseed(changes, expected):
 def test_partman_volume_size_is_rounded_up_to_whole_extents():
     volumes = {**VOLUMES, "odd": {"size": "1025MiB", "mount": "/srv", "purpose": "data"}}
     site = debian_site(ReleaseId.DEBIAN_13, hardware__hypervisor__volumes=volumes)
-    text = render_node(site, site.resolved["node1"], NoHashes()).text
+    text = render_node(site, site.resolved["node1"], Secrets("site")).text
     # 1025 MiB round up to 257 extents of 4 MiB, or 1,077,936,128 bytes. partman rounds down to
     # whole extents.
     assert " 1078 1078 1078 ext4 $lvmok{ } in_vg{ b2ct } lv_name{ odd } " in text
@@ -217,4 +220,4 @@ def test_partman_volume_size_is_rounded_up_to_whole_extents():
 def test_node_without_disk_address_or_root_volume_is_refused(changes, message):
     site = debian_site(ReleaseId.DEBIAN_13, **changes)
     with pytest.raises(B2ctError, match=message):
-        render_node(site, site.resolved["node1"], NoHashes())
+        render_node(site, site.resolved["node1"], Secrets("site"))

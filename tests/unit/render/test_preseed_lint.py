@@ -6,8 +6,9 @@ import shutil
 
 import pytest
 
+from b2ct.load.vault import Secrets
 from b2ct.model import ReleaseId
-from b2ct.render import NoHashes, render_all
+from b2ct.render import render_all
 from b2ct.render.debian import lint, parse
 from tests.support.installers.debian_installer import REPOSITORIES
 from tests.support.installers.preseed import debian_site
@@ -20,7 +21,7 @@ STRONG_HASH = "$6$c6gY9e2hVv0.ZzNf$" + "x" * 86
 
 @pytest.fixture(scope="module")
 def valid_preseed():
-    return render_all(debian_site(ReleaseId.DEBIAN_13), NoHashes(), ["node1"])[0].text
+    return render_all(debian_site(ReleaseId.DEBIAN_13), Secrets("site"), ["node1"])[0].text
 
 
 @pytest.fixture(scope="module")
@@ -168,7 +169,9 @@ def test_linter_reports_each_faulty_edit_with_expected_message(
 
 def test_plain_http_is_allowed_only_for_the_sites_own_mirror():
     changes = {"install__mirrors": {"debian-13": {"url": "http://mirror.example.org/debian"}}}
-    text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), NoHashes(), ["node1"])[0].text
+    text = render_all(debian_site(ReleaseId.DEBIAN_13, **changes), Secrets("site"), ["node1"])[
+        0
+    ].text
     assert lint_messages(text) == []
     with_other_host = text.replace(
         "repository string http://mirror.", "repository string http://other."

@@ -8,14 +8,15 @@ import pytest
 
 from b2ct.lab.servers import as_rehearsed
 from b2ct.load import load_site
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from tests.support.sites.variable_files import example_site_with, variable_by_node, vault_encrypted
 
 
 def installer_requirements(site: Site, name: str) -> tuple[int, bool]:
     """Return what the node's installer requires: (memory in MB, virtualization needed)."""
-    text = render_node(site, site.resolved[name], NoHashes()).text
+    text = render_node(site, site.resolved[name], Secrets("site")).text
     memory, virtualization = re.findall(r"NEED_MEMORY_MB=(\d+) NEED_VIRTUALIZATION=(\w+)", text)[0]
     return int(memory), virtualization == "true"
 

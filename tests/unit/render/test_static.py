@@ -12,8 +12,9 @@ from pykickstart.version import makeVersion
 
 from b2ct.cli import main
 from b2ct.errors import ProblemsError
+from b2ct.load.vault import Secrets
 from b2ct.model import Site
-from b2ct.render import NoHashes, render_node
+from b2ct.render import render_node
 from b2ct.render.el.static import render_static
 from tests.support.doubles.fake_server import script
 from tests.support.installers.fixtures import EXAMPLE
@@ -32,7 +33,7 @@ def static_kickstart(raw, name="control1", firmware=None, **settings):
     """Render the static kickstart of a node, after applying ``settings`` to the node."""
     raw["nodes"][name] |= {"disk": DISK, **settings}
     site = Site.model_validate(raw)
-    (kickstart,) = render_static(site, NoHashes(), [site.resolved[name]], firmware)
+    (kickstart,) = render_static(site, Secrets("site"), [site.resolved[name]], firmware)
     return kickstart
 
 
@@ -89,7 +90,7 @@ def test_static_kickstart_installs_same_system_as_regular_kickstart(
     """
     static_ks = static_kickstart(site_data, kernel_arguments="iommu=pt")
     site = Site.model_validate(site_data)
-    regular_ks = render_node(site, site.resolved["control1"], NoHashes())
+    regular_ks = render_node(site, site.resolved["control1"], Secrets("site"))
     set_up_control1(fake_server)
     fake_server.disk("sda", 447, by_id=DISK["by_id"])
     fake_server.program("lvm", "")

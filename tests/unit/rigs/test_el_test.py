@@ -22,8 +22,8 @@ from click.testing import CliRunner
 from b2ct.errors import B2ctError
 from b2ct.image.workers import cvmfs
 from b2ct.load import VaultOptions, check_vault, load_site
+from b2ct.load.vault import Secrets
 from b2ct.model import RELEASES, Family, ReleaseId
-from b2ct.render import NoHashes
 from b2ct.verify import fleet
 from iso_builder.progress import silent
 from tests.el import __main__ as el_test
@@ -157,7 +157,7 @@ def test_each_case_boots_installer_with_expected_media_and_firmware(
     site_file = write_site(tmp_path / "site", ReleaseId.ALMALINUX_9, {node: 1},
                            time_server="192.0.2.1", mirror="", disks=case.disks)  # fmt: skip
     base = verify_iso(iso, read_product(iso), sha256_of(iso), silent)
-    run = cases.InstallContext(load_site(site_file), NoHashes(), base, tmp_path)
+    run = cases.InstallContext(load_site(site_file), Secrets("site"), base, tmp_path)
     server = ServerVm(run.site.resolved[node], tmp_path, 1, firmware)
     specs = []
     monkeypatch.setattr(cases, "run_installer", lambda _, spec, *__: specs.append(spec))
