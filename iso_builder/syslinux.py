@@ -14,7 +14,7 @@ from iso_builder.errors import MediaError
 from iso_builder.fat.volume import BACKUP_BOOT_SECTOR
 from iso_builder.plan import MediaPlan
 from iso_builder.programs import run_program
-from iso_builder.sources import Data, Source, whole_file
+from iso_builder.sources import Source, whole_file
 
 FOLDER = "/syslinux"
 CONFIG = f"{FOLDER}/syslinux.cfg"
@@ -139,11 +139,6 @@ def _render_entry(ident: str, entry: MenuEntry, *, is_default: bool) -> list[str
     if entry.command_line:
         lines.append(f"  append {entry.command_line}")
     return lines
-
-
-def config_source(plan: MediaPlan, entries: Sequence[MenuEntry]) -> dict[str, Source]:
-    """Return syslinux.cfg as a mapping from its path on the USB key to its content."""
-    return {CONFIG: Data(menu_text(plan, entries).encode("ascii"))}
 
 
 def install(image: Path, offset: int) -> None:

@@ -162,7 +162,8 @@ def _write_image(
     """Write the USB key image with these sources, the plan's files and syslinux."""
     syslinux_files = syslinux.find_files()
     sources = sources | {path: Data(content_bytes) for path, content_bytes in plan.files.items()}
-    sources = sources | syslinux_files.modules | syslinux.config_source(plan, entries)
+    sources |= syslinux_files.modules
+    sources[syslinux.CONFIG] = Data(syslinux.menu_text(plan, entries).encode("ascii"))
     tree = FatTree(sources)
     with medium_output(out, base=base, mode=_IMAGE_MODE) as part:
         write_key(

@@ -17,6 +17,7 @@ from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
+from b2ct.model import Family
 from b2ct.text.console import ProgressPrinter, human_count, human_size
 from iso_builder.image import SECTOR
 from iso_builder.inspection import IsoReport, inspect_iso
@@ -76,11 +77,11 @@ def build_command(
     """
     from b2ct.downloads.resolve import resolve_base
     from b2ct.media.base import choose_base
-    from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_only_debian
+    from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_iso, make_iso_from_image
 
     loaded = load_site(site)
-    is_debian = installs_only_debian(loaded, request)
+    is_debian = installed_families(loaded, request) == {Family.DEBIAN}
     if is_debian and base:
         raise B2ctError(
             "an ISO for Debian carries a system image, and has no base medium", "leave out --base"

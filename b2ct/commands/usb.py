@@ -25,6 +25,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.manifest import expected_image, manifest_path
 from b2ct.media.request import MediumRequest
+from b2ct.model import Family
 from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time, say
 from iso_builder.devices import BlockDevice, Host, list_devices
 from iso_builder.errors import MediaError
@@ -99,11 +100,11 @@ def image_command(
     """
     from b2ct.downloads.resolve import resolve_base
     from b2ct.media.base import choose_base
-    from b2ct.media.image_key import choose_images, fetch_signing_keys, installs_debian
+    from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_usb_from_image, make_usb_image
 
     model = load_site(site)
-    uses_debian_image = installs_debian(model, request) and (
+    uses_debian_image = Family.DEBIAN in installed_families(model, request) and (
         source == "image" or (source is None and base is None)
     )
     if uses_debian_image and base:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from b2ct.derived.once import cache_per_site
 from b2ct.model.networks.network import Network
@@ -40,31 +40,20 @@ def address_ranges(site: Site, name: str, section: CloudNetwork) -> tuple[CloudR
     network = site.networks.get(section.network or name)
     if section.ranges is not None or network is None:
         return section.ranges or ()
-    ipv4_ranges = [
-        {
-            "ip": str(address_range.first),
-            "size": int(address_range.last) - int(address_range.first) + 1,
-        }
-        for address_range in (network.ipv4.vm_ranges if network.ipv4 else ())
-        if address_range.first <= address_range.last  # validation reports reversed ranges
-    ]
-    ipv6_ranges = [
-        {
-            "ip6": str(address_range.first),
-            "prefix_length": network.ipv6.subnet.prefixlen,
-            "size": int(address_range.last) - int(address_range.first) + 1,
-        }
-        for address_range in (network.ipv6.vm_ranges if network.ipv6 else ())
-        if network.ipv6 is not None and address_range.first <= address_range.last
-    ]
-    if len(ipv4_ranges) == len(ipv6_ranges) == 1:
-        size = min(int(str(ipv4_ranges[0]["size"])), int(str(ipv6_ranges[0]["size"])))
-        ranges = [{"type": "IP4_6_STATIC", **ipv4_ranges[0], **ipv6_ranges[0], "size": size}]
-    else:
-        ranges = [
-            *({"type": "IP4", **address_range} for address_range in ipv4_ranges),
-            *({"type": "IP6_STATIC", **address_range} for address_range in ipv6_ranges),
-        ]
+    ranges: list[dict[str, Any]] = []
+    for version, settings in network.ip_settings.items():
+        for vm_range in settings.vm_ranges:
+            size = int(vm_range.last) - int(vm_range.first) + 1
+            if size < 1:
+                continue  # validation reports reversed ranges
+            if version == 4:
+                ranges.append({"type": "IP4", "ip": str(vm_range.first), "size": size})
+            else:
+                ipv6 = {"ip6": str(vm_range.first), "prefix_length": settings.subnet.prefixlen}
+                ranges.append({"type": "IP6_STATIC", **ipv6, "size": size})
+    if [address_range["type"] for address_range in ranges] == ["IP4", "IP6_STATIC"]:
+        size = min(address_range["size"] for address_range in ranges)
+        ranges = [{**ranges[0], **ranges[1], "type": "IP4_6_STATIC", "size": size}]
     return tuple(CloudRange.model_validate(address_range) for address_range in ranges)
 
 
@@ -102,7 +91,4 @@ def guest_mtu(site: Site, network: Network) -> int:
 
 
 def _has_vm_ranges(network: Network) -> bool:
-    return any(
-        ip_settings is not None and ip_settings.vm_ranges
-        for ip_settings in (network.ipv4, network.ipv6)
-    )
+    return any(settings.vm_ranges for settings in network.ip_settings.values())

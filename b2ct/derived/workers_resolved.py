@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_address, summarize_address_range
 from typing import Final
 
@@ -175,24 +176,12 @@ def _worker_acls(site: Site) -> tuple[CloudAcl, ...]:
     for name, workers in site.workers.items():
         network = virtual_networks(site).get(workers.network)
         security_groups = (network.security_groups if network else None) or ()
+        may_create = partial(CloudAcl, users=f"#{name}", rights=(Right.CREATE,))
+        may_use = partial(CloudAcl, users=f"#{name}", rights=(Right.USE,))
         if workers.started_by is StartedBy.EC2:  # EC2 key pairs are stored as documents
-            acls.append(CloudAcl(users=f"#{name}", resources=("DOCUMENT",), rights=(Right.CREATE,)))
-        acls += [
-            CloudAcl(users=f"#{name}", resources=("TEMPLATE",), rights=(Right.CREATE,)),
-            CloudAcl(
-                users=f"#{name}",
-                resources=("IMAGE",),
-                which=f"#{workers.image}",
-                rights=(Right.USE,),
-            ),
-            *(
-                CloudAcl(
-                    users=f"#{name}",
-                    resources=("SECGROUP",),
-                    which=f"#{group}",
-                    rights=(Right.USE,),
-                )
-                for group in security_groups
-            ),
-        ]
+            acls.append(may_create(resources=("DOCUMENT",)))
+        acls.append(may_create(resources=("TEMPLATE",)))
+        acls.append(may_use(resources=("IMAGE",), which=f"#{workers.image}"))
+        for group in security_groups:
+            acls.append(may_use(resources=("SECGROUP",), which=f"#{group}"))
     return tuple(acls)

@@ -276,21 +276,16 @@ def _validation_problem(file: str, entry_node: yaml.Node, details: Any) -> Probl
     """
     node = entry_node
     for step in details["loc"]:
-        child: yaml.Node | None = None
-        if isinstance(node, yaml.MappingNode):
-            child = next(
-                (value_node for key_node, value_node in node.value if key_node.value == step), None
-            )
-            if details["type"] == "extra_forbidden" and step == details["loc"][-1]:
-                child = next(
-                    (key_node for key_node, value_node in node.value if key_node.value == step),
-                    None,
-                )
-        elif isinstance(node, yaml.SequenceNode) and isinstance(step, int):
-            child = node.value[step]
-        if child is None:
+        if isinstance(node, yaml.SequenceNode) and isinstance(step, int):
+            node = node.value[step]
+            continue
+        pairs = node.value if isinstance(node, yaml.MappingNode) else []
+        pair = next((pair for pair in pairs if pair[0].value == step), None)
+        if pair is None:
             break
-        node = child
+        key_node, value_node = pair
+        is_unknown = details["type"] == "extra_forbidden" and step == details["loc"][-1]
+        node = key_node if is_unknown else value_node
     key_path = ".".join(str(step) for step in details["loc"])
     message = details["msg"].removeprefix("Value error, ")
     hint = ""

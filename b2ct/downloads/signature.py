@@ -25,10 +25,9 @@ class SignatureError(B2ctError):
 
 @dataclass(frozen=True)
 class SignedText:
-    """A text with a valid signature, the primary key's fingerprint, and the signature's time."""
+    """A text with a valid signature, and the signature's time."""
 
     content: bytes
-    fingerprint: str
     signed_at: datetime
 
 
@@ -121,7 +120,7 @@ def verify(
         status = _run(argv).stdout.decode("utf-8", "replace")
         signed_at = _signing_time(status, fingerprint, accept_expired=accept_expired, origin=origin)
         content = document if signature is not None else (folder / "content").read_bytes()
-    return SignedText(content, fingerprint, signed_at)
+    return SignedText(content, signed_at)
 
 
 def _signing_time(status: str, fingerprint: str, *, accept_expired: bool, origin: str) -> datetime:

@@ -144,11 +144,7 @@ def site_recipes(site: Site, release: ReleaseId | None = None) -> tuple[Recipe, 
             f"no node of site {site.site.name} is installed with {release}",
             f"it uses: {', '.join(releases_by_id)}",
         )
-    chosen_releases = [
-        candidate
-        for release_id, candidate in releases_by_id.items()
-        if release in (None, release_id)
-    ]
+    chosen_releases = [releases_by_id[release]] if release else list(releases_by_id.values())
     debian_releases = [
         candidate for candidate in chosen_releases if candidate.family is Family.DEBIAN
     ]

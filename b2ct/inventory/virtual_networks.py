@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import ip_address
 from typing import Any
 
 from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
+from b2ct.derived.interfaces import name_servers
 from b2ct.derived.vlans import reserved_ids, sriov_vlan
 from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, parse_options, resolve_wiring
 from b2ct.model import Network, Site
@@ -102,22 +103,15 @@ def anti_spoofing_attributes(section: CloudNetwork, ranges: Sequence[CloudRange]
 def _guest_attributes(site: Site, network: Network) -> dict[str, Any]:
     """Return the attributes of a network that OpenNebula passes on to VMs."""
     attributes: dict[str, Any] = {"GUEST_MTU": guest_mtu(site, network)}
-    dns_servers = [
-        str(server) for server in site.site.dns.servers if isinstance(server, IPv4Address)
-    ]
     if network.ipv4 is not None:
         attributes["NETWORK_ADDRESS"] = str(network.ipv4.subnet.network_address)
         attributes["NETWORK_MASK"] = str(network.ipv4.subnet.netmask)
         if network.ipv4.gateway is not None:
             attributes["GATEWAY"] = str(network.ipv4.gateway)
-    else:
-        dns_servers = [
-            str(server) for server in site.site.dns.servers if isinstance(server, IPv6Address)
-        ]
     if network.ipv6 is not None and network.ipv6.gateway is not None:
         attributes["GATEWAY6"] = str(network.ipv6.gateway)
-    if dns_servers:
-        attributes["DNS"] = " ".join(dns_servers)
+    if dns_servers := name_servers(site, {4 if network.ipv4 else 6}):
+        attributes["DNS"] = " ".join(map(str, dns_servers))
     # Grid jobs look for the cache under the short names grid-wpad and wpad.
     attributes["SEARCH_DOMAIN"] = " ".join(site.site.search_domains)
     return attributes

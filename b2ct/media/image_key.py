@@ -177,21 +177,10 @@ def _medium_files(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], d
     return kernel, initrd, files, loaders
 
 
-def installs_debian(site: Site, request: MediumRequest) -> bool:
-    """Return whether any selected node gets Debian, whose system images need no boot ISO."""
+def installed_families(site: Site, request: MediumRequest) -> set[Family]:
+    """Return the OS families that the selected nodes get."""
     nodes = choose_nodes(site, request.nodes or None)
-    return any(
-        node.release.family is Family.DEBIAN
-        for node in nodes
-        if request.release in (None, node.release.id)
-    )
-
-
-def installs_only_debian(site: Site, request: MediumRequest) -> bool:
-    """Return whether all selected nodes get Debian."""
-    nodes = choose_nodes(site, request.nodes or None)
-    releases = [node.release for node in nodes if request.release in (None, node.release.id)]
-    return {release.family for release in releases} == {Family.DEBIAN}
+    return {node.release.family for node in nodes if request.release in (None, node.release.id)}
 
 
 def choose_images(

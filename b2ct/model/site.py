@@ -60,10 +60,8 @@ class Site(Sections):
         """Return the IPv4 and IPv6 subnets of the named networks."""
         subnets = []
         for name in names:
-            network = self.networks[name]
-            for settings in (network.ipv4, network.ipv6):
-                if settings is not None:
-                    subnets.append(str(settings.subnet))
+            for settings in self.networks[name].ip_settings.values():
+                subnets.append(str(settings.subnet))
         return tuple(subnets)
 
     def with_role(self, *roles: Role) -> tuple[str, ...]:

@@ -62,18 +62,14 @@ def dot_entries(own: int, parent: int, timestamp: int) -> bytes:
     return dot + dot_dot
 
 
-def folder_entry(name: str, short: bytes, cluster: int, timestamp: int) -> bytes:
-    """Return the long-name and 8.3 entries that list a folder in its parent."""
-    return _long_name_entries(name, short) + _short_entry(
-        short, _ATTR_DIRECTORY, cluster, 0, timestamp
-    )
+def child_entries(name: str, short: bytes, cluster: int, size: int | None, timestamp: int) -> bytes:
+    """Return the long-name and 8.3 entries of a file, or with ``size`` None of a folder.
 
-
-def file_entry(name: str, short: bytes, cluster: int, size: int, timestamp: int) -> bytes:
-    """Return the long-name and 8.3 entries of a file; an empty file has cluster 0."""
-    return _long_name_entries(name, short) + _short_entry(
-        short, _ATTR_ARCHIVE, cluster, size, timestamp
-    )
+    An empty file has cluster 0.
+    """
+    attribute = _ATTR_DIRECTORY if size is None else _ATTR_ARCHIVE
+    short_entry = _short_entry(short, attribute, cluster, size or 0, timestamp)
+    return _long_name_entries(name, short) + short_entry
 
 
 def _long_name_entries(name: str, short_name: bytes) -> bytes:

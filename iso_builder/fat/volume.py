@@ -200,16 +200,10 @@ def _folder_bytes(
         ]
     names = folder.names
     for name, short_name in zip(names, short_names(names), strict=True):
-        child = folder.folders.get(name)
-        if child is not None:
-            first_cluster = allocation.first_cluster[child.path]
-            entries.append(folders.folder_entry(name, short_name, first_cluster, timestamp))
-        else:
-            file = folder.files[name]
-            first_cluster = allocation.first_cluster[file.path]
-            entries.append(
-                folders.file_entry(name, short_name, first_cluster, file.source.size, timestamp)
-            )
+        child = folder.folders.get(name) or folder.files[name]
+        cluster = allocation.first_cluster[child.path]
+        size = child.source.size if isinstance(child, File) else None
+        entries.append(folders.child_entries(name, short_name, cluster, size, timestamp))
     return b"".join(entries)
 
 

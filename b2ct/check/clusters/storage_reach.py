@@ -116,8 +116,7 @@ def _networks_towards(site: Site, server: str) -> list[str]:
     ip_configs = [
         (name, ip_config)
         for name, network in site.networks.items()
-        for ip_config in (network.ipv4, network.ipv6)
-        if ip_config is not None
+        for ip_config in network.ip_settings.values()
     ]
     attached_networks = {
         link.network_name for node in site.resolved.values() for link in node.links

@@ -352,8 +352,7 @@ def _has_default_route(site: Site, node: Node, network: str) -> bool:
 def _is_on_link(site: Site, networks: set[str], server: Address) -> bool:
     """Return whether a server's address is in the subnet of one of the networks."""
     for name in networks:
-        net = site.networks[name]
-        for ip_config in (net.ipv4, net.ipv6):
-            if ip_config is not None and server in ip_config.subnet:
+        for ip_config in site.networks[name].ip_settings.values():
+            if server in ip_config.subnet:
                 return True
     return False

@@ -208,14 +208,8 @@ def _pool_ip_config(site: Site, pool: _LeasePool) -> IpConfig | None:
     ip_configs = [
         ip_config for name, net in site.networks.items() for ip_config in ip_configs_of(name, net)
     ]
-    underlying = next(
-        (
-            ip_config
-            for ip_config in ip_configs
-            if (ip_config.network, ip_config.version) == (wiring.below, version)
-        ),
-        None,
-    )
+    by_network = {(ip_config.network, ip_config.version): ip_config for ip_config in ip_configs}
+    underlying = by_network.get((wiring.below or "", version))
     address = wiring.section.text("NETWORK_ADDRESS")
     mask = wiring.section.text("NETWORK_MASK")
     if version == 4 and (address or mask) and (mask or underlying):

@@ -76,9 +76,9 @@ def site_networks(site: Site, wiring: Wiring) -> list[str]:
                 names.append(link.network_name)
     if not wiring.is_tagged:
         for name, network in site.networks.items():
-            for ip_config in (network.ipv4, network.ipv6):
+            for ip_config in network.ip_settings.values():
                 for block in lease_subnets(site, wiring.name) or ():
-                    if ip_config is not None and block.network_address in ip_config.subnet:
+                    if block.network_address in ip_config.subnet:
                         names.append(name)
     return list(dict.fromkeys(names))
 

@@ -57,15 +57,10 @@ class IpConfig:
 
     def vm_range_of(self, address: Address) -> VmAddressRange | None:
         """Return the VM range that contains an address, or None."""
-        address_value = int(address)
-        return next(
-            (
-                vm_range
-                for vm_range in self.vm_ranges
-                if vm_range.first <= address_value <= vm_range.last
-            ),
-            None,
-        )
+        for vm_range in self.vm_ranges:
+            if vm_range.first <= int(address) <= vm_range.last:
+                return vm_range
+        return None
 
 
 def ip_configs_of(name: str, network: Network) -> Iterator[IpConfig]:

@@ -8,11 +8,13 @@ from typing import Final
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import VXLAN_OVERHEAD_BYTES, nat_network
+from b2ct.derived.datastores import DEFAULT_CLUSTER, cluster_of
 from b2ct.derived.vlans import reserved_ids, vxlan_ids
 from b2ct.derived.wiring import (
     KEEP_BRIDGE,
     Wiring,
     connected_hypervisors,
+    hypervisor_links,
     managed_devices,
     must_keep_bridge,
     parse_options,
@@ -47,9 +49,7 @@ def virtual_network_path(site: Site, wiring: Wiring, *keys: str | int) -> YamlPa
 
 def is_offered(site: Site, wiring: Wiring, hypervisor: str) -> bool:
     """Return whether a hypervisor is in one of a virtual network's clusters."""
-    host = site.opennebula.hosts.get(hypervisor)
-    cluster = (host.cluster if host else None) or "default"
-    return cluster in (wiring.section.clusters or ("default",))
+    return cluster_of(site, hypervisor) in (wiring.section.clusters or (DEFAULT_CLUSTER,))
 
 
 class _VirtualNetworkRules:
@@ -357,12 +357,8 @@ class _VirtualNetworkRules:
         ``wiring.below`` names that network. Return whether a problem was found.
         """
         wiring = self._wiring
-        network_by_bridge = {
-            link.bridge: link.network_name
-            for name in self._site.with_role(Role.HYPERVISOR)
-            for link in self._site.resolved[name].links
-            if link.bridge
-        }
+        links = hypervisor_links(self._site, *self._site.networks)
+        network_by_bridge = {link.bridge: link.network_name for link in links if link.bridge}
         if nat_name := nat_network(self._site):
             network_by_bridge[NAT_BRIDGE] = nat_name
         bridge_network = network_by_bridge.get(wiring.section.bridge or "")

@@ -395,8 +395,7 @@ def check_onegate_reachable(report: Report) -> None:
     unrouted_networks = {
         name
         for name, network in site.networks.items()
-        if name not in site.service_networks
-        and not any(ip_config and ip_config.gateway for ip_config in (network.ipv4, network.ipv6))
+        if name not in site.service_networks and not network.has_gateway
     }
     for path, attributes in _template_attributes(site):
         nic_networks = sorted(

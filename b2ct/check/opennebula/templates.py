@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from b2ct.check.named import each_value
 from b2ct.check.report import Report
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.workers_resolved import with_workers
@@ -103,11 +104,9 @@ def _vectors(
     path: YamlPath, attributes: dict[str, Any], key: str
 ) -> Iterator[tuple[YamlPath, dict[str, Any]]]:
     """Yield (path, vector) for each DISK or NIC of a template, given singly or as a list."""
-    value = attributes.get(key)
-    is_list = isinstance(value, list)
-    for position, vector in enumerate(value if isinstance(value, list) else [value]):
+    for vector_path, vector in each_value((*path, key), attributes.get(key)):
         if isinstance(vector, dict):
-            yield ((*path, key, position) if is_list else (*path, key)), vector
+            yield vector_path, vector
 
 
 def _is_positive_number(value: object) -> bool:

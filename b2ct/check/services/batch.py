@@ -9,7 +9,7 @@ from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair, pair_of
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import Family, Network, Role, Site
+from b2ct.model import Family, Role, Site
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, CloudNetwork, is_published
 from b2ct.model.ports import SLURMD_PORT
@@ -170,7 +170,7 @@ def check_connectivity(report: Report) -> None:
                 "name a network without nat",
                 depends_on=[("networks", network_name)],
             )
-        elif network is not None and not is_attached and not _has_gateway(network):
+        elif network is not None and not is_attached and not network.has_gateway:
             report.problem(
                 path,
                 f"workers in {workers.network!r} cannot reach the Slurm controller on"
@@ -187,12 +187,6 @@ def check_connectivity(report: Report) -> None:
                 f" {{protocol: tcp, direction: inbound, ports: '{SLURMD_PORT}'}}",
                 depends_on=[("opennebula",)],
             )
-
-
-def _has_gateway(network: Network) -> bool:
-    return any(
-        ip_config is not None and ip_config.gateway for ip_config in (network.ipv4, network.ipv6)
-    )
 
 
 def _blocks_slurmd(site: Site, network: CloudNetwork) -> bool:

@@ -7,6 +7,7 @@ from typing import Any
 from b2ct.derived.once import cache_per_site
 from b2ct.derived.sources import no_proxy_entries, proxy_for
 from b2ct.derived.stratum_ones import CDN_DOMAIN, acl_entry_matches, host_of, site_server_urls
+from b2ct.derived.vpn import host_and_port
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
@@ -20,10 +21,7 @@ def cache_addresses(site: Site) -> dict[str, str]:
 
 def proxies(site: Site) -> list[str]:
     """Return the caches as ``address:port``."""
-    return [
-        f"[{address}]:{SQUID_PORT}" if ":" in address else f"{address}:{SQUID_PORT}"
-        for address in cache_addresses(site).values()
-    ]
+    return [host_and_port(address, SQUID_PORT) for address in cache_addresses(site).values()]
 
 
 def stratum_ones(site: Site) -> list[str]:

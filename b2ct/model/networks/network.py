@@ -179,3 +179,8 @@ class Network(Model):
         return {
             version: settings for version, settings in by_version.items() if settings is not None
         }
+
+    @property
+    def has_gateway(self) -> bool:
+        """Whether the network has a gateway for either IP version."""
+        return any(settings.gateway for settings in self.ip_settings.values())

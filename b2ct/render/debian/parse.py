@@ -13,7 +13,7 @@ from pathlib import Path
 
 from b2ct.errors import Problem
 from b2ct.render.environment import SCRIPT_MARK
-from b2ct.render.fragments import FragmentSet, NumberedLine, fragment_sets, kept_lines
+from b2ct.render.fragments import NumberedLine, fragment_sets, kept_lines
 
 #: The types in debconf-devel(7), plus ``seen``, which d-i's debconf-set-selections adds.
 QUESTION_TYPES = frozenset(
@@ -45,9 +45,7 @@ class Answer:
     """
 
     number: int
-    owner: str
     question: str
-    kind: str
     value: str
     guarded: bool = False
 
@@ -56,10 +54,8 @@ class Answer:
 class ParsedPreseed:
     """A parsed preseed. Each line of ``script`` keeps its line number in the preseed."""
 
-    path: str
     answers: tuple[Answer, ...]
     script: tuple[NumberedLine, ...]
-    sets: tuple[FragmentSet, ...]
     problems: tuple[Problem, ...]
 
     def static_answer(self, question: str) -> Answer | None:
@@ -84,26 +80,23 @@ def parse(path: str, text: str, fragment: str) -> ParsedPreseed:
     )
     offset = script[0].number - 1 if script else 0
     sets = fragment_sets([line.text for line in script])
-    problems: list[Problem] = []
-    answers: list[Answer] = []
-    for line_number, line in _logical_lines(lines):
-        _parse_answer(path, line_number, line, answers, problems, guarded=False)
+    answer_lines = [(number, line, False) for number, line in _logical_lines(lines)]
     for fragment_set in sets:
         for fragment_line in fragment_set.fragments.get(fragment, ()):
             # Lines that apply only to BIOS or only to UEFI are answers, too.
             for variant in (frozenset({"efi"}), frozenset({"bios"})):
                 for kept_line in kept_lines([fragment_line], variant):
-                    _parse_answer(
-                        path,
-                        kept_line.number + offset,
-                        kept_line.text,
-                        answers,
-                        problems,
-                        guarded=True,
-                    )
+                    answer_lines.append((kept_line.number + offset, kept_line.text, True))
+    problems: list[Problem] = []
+    answers: list[Answer] = []
+    for number, line, guarded in answer_lines:
+        try:
+            answers.append(_parse_answer(number, line.strip(), guarded=guarded))
+        except ValueError as error:
+            problems.append(Problem(path, number, str(error), "write: owner question type answer"))
     problems += _debconf_problems(path, lines)
     unique_answers = dict.fromkeys(answers)
-    return ParsedPreseed(path, tuple(unique_answers), script, sets, tuple(dict.fromkeys(problems)))
+    return ParsedPreseed(tuple(unique_answers), script, tuple(dict.fromkeys(problems)))
 
 
 def _logical_lines(lines: list[str]) -> Iterator[tuple[int, str]]:
@@ -122,39 +115,20 @@ def _logical_lines(lines: list[str]) -> Iterator[tuple[int, str]]:
         pending_text = ""
 
 
-def _parse_answer(
-    path: str,
-    line_number: int,
-    line: str,
-    answers: list[Answer],
-    problems: list[Problem],
-    *,
-    guarded: bool,
-) -> None:
-    """Parse one debconf line, and append it to ``answers``, or an error to ``problems``."""
-    match = _ANSWER_LINE.fullmatch(line.strip())
+def _parse_answer(line_number: int, line: str, *, guarded: bool) -> Answer:
+    """Parse one debconf line; raise ValueError if debconf would not understand it."""
+    match = _ANSWER_LINE.fullmatch(line)
     if match is None:
-        hint = "write: owner question type answer"
-        problems.append(
-            Problem(path, line_number, f"{line.strip()!r} is not a valid line for debconf", hint)
-        )
-        return
-    owner = match[1]
-    question = match[2]
-    kind = match[3]
-    value = (match[4] or "").strip()
-    message = None
+        raise ValueError(f"{line!r} is not a valid line for debconf")
+    _, question, kind, value = match.groups(default="")
+    value = value.strip()
     if not _QUESTION_NAME.fullmatch(question):
-        message = f"{question!r} is not a valid name of a question"
-    elif kind not in QUESTION_TYPES:
-        message = f"{kind!r} is not a type that debconf knows"
-    elif kind == "boolean" and value not in {"true", "false"}:
-        message = f"{question} is answered by true or false, not by {value!r}"
-    if message:
-        hint = "write: owner question type answer"
-        problems.append(Problem(path, line_number, message, hint))
-        return
-    answers.append(Answer(line_number, owner, question, kind, value, guarded))
+        raise ValueError(f"{question!r} is not a valid name of a question")
+    if kind not in QUESTION_TYPES:
+        raise ValueError(f"{kind!r} is not a type that debconf knows")
+    if kind == "boolean" and value not in {"true", "false"}:
+        raise ValueError(f"{question} is answered by true or false, not by {value!r}")
+    return Answer(line_number, question, value, guarded)
 
 
 def _debconf_problems(path: str, lines: list[str]) -> list[Problem]:

@@ -52,9 +52,7 @@ def _copy_attributes(attributes: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-@cache
-def _cached_handler(version: str) -> _ReusableHandler:
-    return _ReusableHandler(version)
+_cached_handler = cache(_ReusableHandler)
 
 
 def handler(version: str) -> Any:  # noqa: ANN401 - pykickstart has no types
