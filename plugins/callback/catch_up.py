@@ -1,8 +1,5 @@
 """The callback plugin ``b2ct.cloud.catch_up``: repeats the reloads of an interrupted run."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

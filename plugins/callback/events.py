@@ -1,8 +1,5 @@
 """The callback plugin ``b2ct.cloud.events``: the progress of a playbook as lines of JSON."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

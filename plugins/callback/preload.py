@@ -1,8 +1,5 @@
 """The callback plugin ``b2ct.cloud.preload``: load Jinja plugins once, not in every task."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

@@ -1,8 +1,10 @@
-"""Documentation fragments: support for check mode and diff mode."""
+"""Documentation fragments: the author, and support for check mode and diff mode."""
 
 from __future__ import annotations
 
 _COMMON_ATTRIBUTES = r"""
+author:
+  - The b2ct maintainers
 attributes:
   check_mode:
     support: full

@@ -39,6 +39,8 @@ options:
     type: str
     choices: [present, absent]
     default: present
+author:
+  - The b2ct maintainers
 attributes:
   check_mode:
     support: full

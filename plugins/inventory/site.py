@@ -1,8 +1,5 @@
 """The inventory plugin ``b2ct.cloud.site``: a b2ct site.yml as an Ansible inventory."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

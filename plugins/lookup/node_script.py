@@ -1,8 +1,5 @@
 """The lookup ``b2ct.cloud.node_script``: packs a node program into a self-contained script."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

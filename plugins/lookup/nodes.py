@@ -1,8 +1,5 @@
 """The lookup ``b2ct.cloud.nodes``: the hosts of an inventory that belong to b2ct."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

@@ -1,8 +1,5 @@
 """The lookup ``b2ct.cloud.retired_variables``: finds variables that no role reads any more."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

@@ -1,8 +1,5 @@
 """The lookup ``b2ct.cloud.shared``: a long value that the inventory stores once for all hosts."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""

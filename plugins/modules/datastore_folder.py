@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.datastore_folder``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -23,8 +21,6 @@ options:
     description: Mount point of the volume.
     type: path
     required: true
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

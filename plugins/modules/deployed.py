@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.deployed``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -41,8 +39,6 @@ options:
   datastore_location: {description: The setting of oned.conf; empty if it is not set., type: str}
   find_vms: {description: The datastore directory in which to look for RV(vms)., type: str}
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

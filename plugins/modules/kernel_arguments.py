@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.kernel_arguments``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -26,8 +24,6 @@ options:
     description: Debian's file, with C(@ARGUMENTS@) in their place. Without it, C(grubby) is used.
     type: str
     default: ""
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

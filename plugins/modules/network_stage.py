@@ -1,8 +1,5 @@
 """The module ``b2ct.cloud.network_stage``: prepares a change of a host's network files."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -20,8 +17,6 @@ description:
   - Fails when running VMs would lose an uplink that OpenNebula has put into their bridge.
   - Fails when the change would interrupt the last working link to another member of a running
     cluster (Corosync, Heartbeat, DRBD, Galera, OpenNebula's Raft).
-author:
-  - The b2ct maintainers
 version_added: "0.1.0"
 options:
   backend:
@@ -54,13 +49,7 @@ options:
     type: list
     elements: str
     required: true
-attributes:
-  check_mode:
-    description: Reports the changes without preparing them.
-    support: full
-  diff_mode:
-    description: Shows each file before and after.
-    support: full
+extends_documentation_fragment: [b2ct.cloud.attributes]
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.oned_conf``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -41,8 +39,6 @@ options:
     type: bool
     default: false
 extends_documentation_fragment: [ansible.builtin.files, b2ct.cloud.attributes]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

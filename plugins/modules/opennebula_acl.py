@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_acl``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -13,8 +11,6 @@ description:
   - Grants and revokes rights. A rule is identified by its users, resources and zone. When its
     rights change, the new rule is added before the old one is removed.
   - With C(state=absent) all rules for the same users, resources and zone are removed.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.entries

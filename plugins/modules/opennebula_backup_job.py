@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_backup_job``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -12,8 +10,6 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes the jobs that back up VMs. Removing a job keeps its
     backups.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_datastore``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -16,8 +14,6 @@ description:
     unless it has that attribute.
   - Refuses to change a driver, the type, or an attribute that says where the data is, such as
     C(POOL_NAME), if that would strand VMs or images.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_default_quota``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -16,8 +14,6 @@ description:
     built-in value. Users who already work without that limit get C(unlimited) as their own.
   - A user who is unlimited on all networks, or in all datastores, stays so on a new one.
   - A limit is a number, C(unlimited), or C(default) for the built-in value.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.owners

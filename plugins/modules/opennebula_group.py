@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_group``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -14,8 +12,6 @@ description:
     group's administrators must be members of it.
   - A group with O(admins) gets the view C(groupadmin) of the web interface for them, unless it has
     C(GROUP_ADMIN_VIEWS) or is C(oneadmin).
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.entries

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_login``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -39,8 +37,6 @@ options:
     type: path
     default: /var/lib/one/.one/one_auth
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_network``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -20,8 +18,6 @@ description:
     interface that another network uses in another way.
   - A change from C(802.1Q) or C(vxlan) to one of those drivers clears C(PHYDEV), C(VLAN_ID) and
     C(MTU), and the reverse change resets the bridge, unless the task sets them.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.owners

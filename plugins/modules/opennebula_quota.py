@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_quota``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -14,8 +12,6 @@ description:
   - A limit is a number, C(unlimited), or C(default) for oned's default quota.
   - With C(state=absent) the listed limits, or all when none is listed, become C(default).
     Those of a cluster change only if it is listed.
-author:
-  - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.entries

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_record``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -20,8 +18,6 @@ description:
     would be joined after all changes.
   - Both times, it renews the bans of users whom somebody has enabled or created anew.
   - Afterwards, it enables the users that it has disabled and that are listed again.
-author:
-  - The b2ct maintainers
 options:
   objects:
     description:

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_serveradmin``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -23,8 +21,6 @@ options:
     type: path
     default: /var/lib/one/.one/one_auth
 extends_documentation_fragment: [b2ct.cloud.attributes]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

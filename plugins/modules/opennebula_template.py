@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_template``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -12,8 +10,6 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes VM templates. No attribute of a template is
     required.
-author:
-  - The b2ct maintainers
 options:
   name:
     description: Name of the template. Either this or O(entries) is required.

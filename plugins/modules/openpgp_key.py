@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.openpgp_key``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -42,8 +40,6 @@ options:
     type: str
     default: ""
 extends_documentation_fragment: [ansible.builtin.files, b2ct.cloud.attributes.no_diff]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.pacemaker_configuration``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -79,8 +77,6 @@ options:
     type: int
     default: 600
 extends_documentation_fragment: [b2ct.cloud.attributes]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

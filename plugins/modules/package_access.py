@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.package_access``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -40,8 +38,6 @@ options:
     elements: str
     default: []
 extends_documentation_fragment: [b2ct.cloud.attributes]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

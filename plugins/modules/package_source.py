@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.package_source``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -56,8 +54,6 @@ options:
         has another address or login, if this module has not written it, or if O(url) is empty.
     type: path
 extends_documentation_fragment: [b2ct.cloud.attributes]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.pair_active``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -20,8 +18,6 @@ options:
     type: bool
     version_added: "0.6.0"
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

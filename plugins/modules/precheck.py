@@ -1,9 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.precheck``: checks a node without changing it."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -14,8 +11,6 @@ description:
   - Does not fail. A node that does not answer, has no Python or does not let Ansible become root is
     reported as a problem, too. M(b2ct.cloud.precheck_report) fails with all problems.
 version_added: "0.1.0"
-author:
-  - The b2ct maintainers
 options:
   family:
     description: Family of distributions that the node must have; not checked if empty.
@@ -130,10 +125,7 @@ options:
         type: list
         elements: str
         default: []
-attributes:
-  check_mode:
-    support: full
-    description: Never changes anything.
+extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.san_disks``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -25,8 +23,6 @@ extends_documentation_fragment:
   - b2ct.cloud.attributes.no_diff
   - b2ct.cloud.disks
   - b2ct.cloud.disks.group
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

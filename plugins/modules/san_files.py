@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.san_files``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -33,8 +31,6 @@ options:
 extends_documentation_fragment:
   - b2ct.cloud.attributes
   - b2ct.cloud.disks.volume
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.san_refresh``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -16,8 +14,6 @@ description:
 extends_documentation_fragment:
   - b2ct.cloud.attributes
   - b2ct.cloud.disks.volume
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

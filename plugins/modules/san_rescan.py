@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.san_rescan``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -20,8 +18,6 @@ options:
     required: true
 extends_documentation_fragment:
   - b2ct.cloud.attributes
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.san_volume``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -42,8 +40,6 @@ extends_documentation_fragment:
   - b2ct.cloud.attributes
   - b2ct.cloud.disks
   - b2ct.cloud.disks.group
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

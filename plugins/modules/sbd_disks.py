@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.sbd_disks``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -37,8 +35,6 @@ options:
     elements: str
     default: []
 extends_documentation_fragment: [b2ct.cloud.attributes, b2ct.cloud.disks]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

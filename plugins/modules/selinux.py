@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.selinux``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -42,8 +40,6 @@ options:
     type: list
     elements: path
     default: []
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,9 +1,8 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.ssh_key_logins``."""
 
-# Ansible expects the imports below the documentation. The code must run with Python 3.7, the
-# oldest version that ansible-core 2.17 supports on a node.
-# ruff: noqa: E402, UP006, UP035, UP045
+# The code must run with Python 3.7, the oldest version that ansible-core 2.17 supports on a node.
+# ruff: noqa: UP006, UP035, UP045
 
 from __future__ import annotations
 
@@ -15,8 +14,6 @@ description:
     account, its shell and expiry, sshd's settings for that user, owner and mode of the home
     directory and of C(authorized_keys), and the keys in it.
   - Use it before password logins are disabled. Changes nothing.
-author:
-  - The b2ct maintainers
 version_added: "0.1.0"
 options:
   users:
@@ -38,10 +35,7 @@ options:
         type: list
         elements: str
         required: true
-attributes:
-  check_mode:
-    description: Can run in check mode.
-    support: full
+extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
 """
 
 EXAMPLES = r"""

@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.wait_for_transfers``. It polls once; its action plugin repeats it."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -34,8 +32,6 @@ options:
     type: path
     default: /var/lib/one/.one/one_auth
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

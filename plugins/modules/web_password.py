@@ -1,7 +1,5 @@
 """The module ``b2ct.cloud.web_password``."""
 
-# ruff: noqa: E402 - Ansible expects the documentation before the imports
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -23,8 +21,6 @@ options:
     description: The group that may read it.
     type: str
     required: true
-author:
-  - The b2ct maintainers
 """
 
 EXAMPLES = r"""

@@ -1,8 +1,6 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.withdraw``."""
 
-# ruff: noqa: E402 - Ansible expects the imports below the documentation
-
 from __future__ import annotations
 
 DOCUMENTATION = r"""
@@ -15,8 +13,6 @@ description:
   - Never locks the account that Ansible logs in with, nor any admin while none of O(admins) has an
     account with a key.
   - Notes the present admins in C(/var/lib/b2ct/admins).
-author:
-  - The b2ct maintainers
 version_added: "0.3.0"
 options:
   admins:
@@ -52,10 +48,7 @@ options:
     description: The account that Ansible logs in with, if sudo does not tell it.
     type: str
     default: ""
-attributes:
-  check_mode:
-    description: Can run in check mode.
-    support: full
+extends_documentation_fragment: [b2ct.cloud.attributes]
 """
 
 EXAMPLES = r"""
