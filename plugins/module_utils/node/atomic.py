@@ -27,9 +27,13 @@ def replace_file(
         with contextlib.suppress(OSError):
             Path(temporary).unlink()
         raise
-    # Without this, a power failure could undo the rename.
-    folder = os.open(str(path.parent), os.O_RDONLY)
+    flush_to_disk(path.parent)  # or a power failure could undo the rename
+
+
+def flush_to_disk(path: Path) -> None:
+    """Wait until a file's content, or a folder's entries, are on the disk."""
+    descriptor = os.open(path, os.O_RDONLY)
     try:
-        os.fsync(folder)
+        os.fsync(descriptor)
     finally:
-        os.close(folder)
+        os.close(descriptor)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from .client import MERGE
 from .pools import BAN_TYPE, FORMAT, GATE_PREFIX, read_documents, refuse_newer
 from .user_text import number_of, printable, text_of, write_template
 
@@ -19,7 +20,6 @@ LISTED = "LISTED"
 #: OneGate's key is the first 32 characters of this attribute. A ban prepends a random prefix.
 _ONEGATE_KEY = "TOKEN_PASSWORD"
 _REPLACE = 0
-_MERGE = 1
 #: Attributes kept when oned cannot store a whole account: identity, and limits set by admins.
 _ESSENTIAL_ATTRIBUTES = (
     *("EMAIL", "SSH_PUBLIC_KEY"),
@@ -231,7 +231,7 @@ class BanManager:
         values = {BANNED: note or " ", _ONEGATE_KEY: prefix + (key or secrets.token_hex(32))}
         text = write_template({**kept, **values} if essential_only else values)
         self._oned.call(
-            "one.user.update", number_of(user, "ID"), text, _REPLACE if essential_only else _MERGE
+            "one.user.update", number_of(user, "ID"), text, _REPLACE if essential_only else MERGE
         )
         return prefix
 

@@ -27,6 +27,9 @@ NO_EXISTS = 0x0400
 ACTION = 0x0800
 LOCKED = 0x8000
 REPLICATION = 0x10000
+#: The last argument of an ``update`` call that keeps the attributes which it does not name.
+MERGE = 1
+
 _READ_ONLY_SUFFIXES = (".info", ".infoextended", ".version", ".config")
 
 

@@ -4,9 +4,7 @@ Its auth driver accepts only calls that the guard has approved. Its password is 
 services' tokens: they read it from their auth files, and FireEdge also reads its SHA-256 from oned.
 """
 
-import fcntl
 import hashlib
-import os
 import secrets
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +12,7 @@ from xml.etree.ElementTree import Element
 
 from .atomic import replace_file
 from .client import Client
+from .locking import locked
 from .pools import read_pool
 from .user_text import printable, text_of
 
@@ -79,16 +78,12 @@ def replace_password(oned: Client, driver: str = "") -> str:
     password = secrets.token_hex(32)
     folder = Path(oned.auth_file).parent
     hashed = hashlib.sha256(password.encode()).hexdigest()
-    folder_fd = os.open(str(folder), os.O_RDONLY)
-    try:
-        fcntl.flock(folder_fd, fcntl.LOCK_EX)
+    with locked(folder):
         if driver:
             oned.call("one.user.chauth", ID, driver, hashed)
         else:
             oned.call("one.user.passwd", ID, hashed)
         write_password(folder, password)
-    finally:
-        os.close(folder_fd)
     return password
 
 

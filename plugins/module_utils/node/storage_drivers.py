@@ -3,6 +3,9 @@
 The facts are from the scripts in OpenNebula's src/tm_mad, of the releases 6.10 to 7.4.
 """
 
+import fcntl
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -31,10 +34,16 @@ LOCK_FOLDER = Path("/var/lock/one")
 LIVE_MIGRATION_REFUSED = "live migration is refused"
 
 
-def lock_files(group: str) -> "list[Path]":
-    """Return the files on the front-end that the LVM drivers lock to change a volume group."""
-    names = (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock")
-    return [LOCK_FOLDER / name for name in names]
+@contextmanager
+def locked_group(group: str) -> "Iterator[None]":
+    """Hold the front-end's lock files, the only protection of a volume group's metadata.
+
+    These are the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb).
+    """
+    with ExitStack() as open_locks:
+        for name in (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock"):
+            fcntl.flock(open_locks.enter_context((LOCK_FOLDER / name).open("a")), fcntl.LOCK_EX)
+        yield
 
 
 def stays_compressed(ds_mad: "str | None", path: str) -> bool:

@@ -1,13 +1,12 @@
 """An ordinary OpenNebula user that exists only during one check."""
 
-import fcntl
 import re
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from .client import Client
+from .locking import locked
 from .user_text import text_of
 
 _PREFIX = "b2ct-verify-"
@@ -24,9 +23,8 @@ def temporary_user(oned: Client) -> "Iterator[str]":
     """
     name = _PREFIX + secrets.token_hex(8)
     password = secrets.token_hex(32)
-    with Path(oned.auth_file).open(encoding="utf-8") as lock:
-        # Concurrent runs would delete each other's user.
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    # Concurrent runs would delete each other's user.
+    with locked(oned.auth_file):
         _delete_leftovers(oned)
         user_id = oned.call("one.user.allocate", name, password, "core", [_USERS_GROUP_ID])
         try:

@@ -26,6 +26,7 @@ from .. import no_log
 from ..node.client import (
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
+    MERGE,
     NO_EXISTS,
     Client,
     OneError,
@@ -57,7 +58,6 @@ WAIT_OPTIONS: dict[str, Any] = {
 }
 #: The option of the modules that refer to other objects by name.
 OWNERS_OPTION: dict[str, Any] = {"owners": {"type": "dict", "default": {}}}
-APPEND = 1
 _MAX_ROUNDS = 4
 _MAX_PAUSE_S = 1.0
 _DELETE_TIMEOUT_S = 30
@@ -336,7 +336,7 @@ class Kind:
         return Step(
             f"set {', '.join(sorted(differing))} of {self.label}",
             f"{self.prefix}.update",
-            (object_id, texts.compose(sent), APPEND),
+            (object_id, texts.compose(sent), MERGE),
         )
 
 

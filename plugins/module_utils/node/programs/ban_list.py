@@ -17,7 +17,7 @@ from xml.etree.ElementTree import Element
 from .. import rounds, serveradmin
 from ..bans import LISTED, BanManager, Bans, is_admin, is_enabled
 from ..causes import Problem
-from ..client import Client, OneError
+from ..client import MERGE, Client, OneError
 from ..deadline import start_download
 from ..pools import GATE_PREFIX
 from ..subjects import read_subject
@@ -27,7 +27,6 @@ NAME = "ban-list"
 PAUSE_S = 300
 DOWNLOAD_TIMEOUT_S = 30
 MAX_LIST_BYTES = 8 << 20
-_MERGE = 1
 #: How many positions of a comment are tried in one line.
 _MAX_READINGS = 5
 #: A list's date further in the future is wrong, and must not make a ban permanent.
@@ -236,7 +235,7 @@ def _update_list_date(oned: Client, documents: "list[Element]", date: int) -> No
     """Store the date of the newest list that names the user, so no older list can unban."""
     for document in documents:
         if 0 <= number_of(document, f"TEMPLATE/{LISTED}") < date:
-            oned.call("one.document.update", number_of(document, "ID"), f"{LISTED}={date}", _MERGE)
+            oned.call("one.document.update", number_of(document, "ID"), f"{LISTED}={date}", MERGE)
 
 
 def why_not_lifted(ban_list: BanList, banned_at: int, max_age_days: int, now: float) -> str:

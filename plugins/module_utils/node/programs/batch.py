@@ -9,7 +9,6 @@ With --check it changes nothing, and reports whether VMs could be started.
 """
 
 import contextlib
-import fcntl
 import json
 import re
 import sys
@@ -23,6 +22,7 @@ from xml.etree.ElementTree import Element
 
 from .. import slurm
 from ..client import Client, OneError, RefusedError
+from ..locking import locked
 from ..ownership import find_owned
 from ..slurm import log, set_node_state
 from ..user_text import number_of, printable, text_of
@@ -212,8 +212,7 @@ def adjust_all(only_check: bool = False) -> int:
     complete = True
     # Slurm may start several runs at once, so they lock the launcher script. The role's key.sh
     # takes the same lock.
-    with Path(sys.argv[0]).open(encoding="utf-8") as lock_file:
-        fcntl.flock(lock_file, fcntl.LOCK_EX)
+    with locked(sys.argv[0]):
         for pool_settings in settings["pools"]:
             try:
                 pool = WorkerPool(settings["endpoint"], pool_settings)

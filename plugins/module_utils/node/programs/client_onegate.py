@@ -10,9 +10,9 @@ from pathlib import Path
 from ..client import Client, OneError
 from ..pools import read_pool
 from ..user_text import text_of
+from ..vms import ACTIVE
 from ..web_client import WebClient
 
-_ACTIVE = 3
 #: How many of the oldest VMs, and how many of the newest, are tried.
 _SAMPLE_SIZE = 5
 
@@ -25,7 +25,7 @@ def _vms_with_tokens(web: WebClient, endpoint: str) -> "list[int]":
     """Return the IDs of the oldest and newest active VMs that have a OneGate token, ascending."""
     oned = Client(endpoint, login=web.login)
     try:
-        vms = list(read_pool(oned.info, "one.vmpool.info", lambda *_skipped: None, state=_ACTIVE))
+        vms = list(read_pool(oned.info, "one.vmpool.info", lambda *_skipped: None, state=ACTIVE))
     except OneError as error:
         sys.exit(error.reason)
     active_ids = sorted(int(text_of(vm, "ID")) for vm in vms)

@@ -20,6 +20,8 @@ from pathlib import Path
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from ..commands import capture
+
 _VIRSH = ("virsh", "--connect", "qemu:///system")
 #: qemu-img is always told the format: a guest can make a raw disk look like any other.
 _FORMATS = ("raw", "qcow2")
@@ -48,12 +50,10 @@ class Disk(NamedTuple):
 
 
 def _run(*argv: object) -> str:
-    result = subprocess.run(
-        list(map(str, argv)), stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False
-    )
+    result = capture(list(map(str, argv)))
     if result.returncode:
-        raise CopyError(result.stderr.decode("utf-8", "replace").strip() or f"{argv[0]} failed")
-    return result.stdout.decode("utf-8", "replace")
+        raise CopyError(result.stderr.strip() or f"{argv[0]} failed")
+    return result.stdout
 
 
 def _check_formats(file: str, file_format: str) -> None:

@@ -21,6 +21,8 @@ import syslog
 from pathlib import Path
 from typing import Any, Dict
 
+from ..commands import capture
+
 Device = Dict[str, Any]
 
 FOLDER = Path("/etc/b2ct/fence")
@@ -58,16 +60,7 @@ def run_agent(device: Device, action: str) -> "tuple[int, str]":
         return FAILED, "an option or the password has a line break"
     text = "\n".join([*lines, f"action={action}", ""])
     try:
-        result = subprocess.run(
-            [device["agent"]],
-            input=text,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            encoding="utf-8",
-            errors="replace",
-            timeout=AGENT_TIMEOUT_S,
-            check=False,
-        )
+        result = capture([device["agent"]], input=text, timeout=AGENT_TIMEOUT_S)
     except FileNotFoundError:
         return FAILED, f"{device['agent']} is not installed"
     except subprocess.TimeoutExpired:

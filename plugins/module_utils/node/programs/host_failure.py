@@ -16,18 +16,17 @@ than a quarter of the hosts (and more than one) have failed, or if no other host
 import argparse
 import base64
 import contextlib
-import fcntl
 import json
-import os
 import re
 import socket
 import subprocess
 import sys
 import syslog
 import time
-from collections.abc import Iterator
 
-from ..client import BadAnswerError, Client, OneError, RefusedError
+from ..client import MERGE, BadAnswerError, Client, OneError, RefusedError
+from ..commands import capture
+from ..locking import locked
 from ..outages import FENCED_AT, fenced_at, survey_host, vm_started_at
 from ..storage_drivers import disks_left_behind
 from ..user_text import number_of, printable, read_xml, text_of
@@ -45,7 +44,6 @@ UNKNOWN_TIMEOUT_S = 300
 BOOT_GRACE_S = 600
 #: Only root and oneadmin can open this folder, so nobody else can hold the lock.
 LOCK_DIR = "/var/lib/one/remotes/hooks/b2ct"
-_MERGE = 1
 
 
 def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
@@ -54,24 +52,9 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
     syslog.syslog(priority, printable(message))
 
 
-def run(*argv: str) -> "subprocess.CompletedProcess[str]":
-    """Run a program, and capture its output as text.
-
-    The arguments ``capture_output`` and ``text`` are avoided, because Python 3.6 lacks them.
-    """
-    pipe = subprocess.PIPE
-    return subprocess.run(argv, stdout=pipe, stderr=pipe, universal_newlines=True, check=False)
-
-
-@contextlib.contextmanager
-def exclusive_lock() -> "Iterator[None]":
-    """Hold the lock that keeps other hook and timer runs from acting on a host."""
-    descriptor = os.open(LOCK_DIR, os.O_RDONLY)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)
+def exclusive_lock() -> "contextlib.AbstractContextManager[None]":
+    """Return the lock that keeps other hook and timer runs from acting on a host."""
+    return locked(LOCK_DIR)
 
 
 def pingable(names: "list[str]") -> "set[str]":
@@ -89,9 +72,9 @@ def routers(host_name: str) -> "list[str]":
     try:
         # IPv4 first, if the host has both.
         address = min(socket.getaddrinfo(host_name, None))[4][0]
-        (route,) = json.loads(run("ip", "-j", "route", "get", str(address)).stdout)
+        (route,) = json.loads(capture(["ip", "-j", "route", "get", str(address)]).stdout)
         family = ["-6"] if ":" in str(address) else []
-        result = run("ip", "-j", *family, "route", "show", "default", "dev", route["dev"])
+        result = capture(["ip", "-j", *family, "route", "show", "default", "dev", route["dev"]])
         default_routes = json.loads(result.stdout)
     except (OSError, ValueError):  # the name or the network is unknown
         return []
@@ -140,7 +123,7 @@ def fence(name: str) -> None:
     """Fence the host, or raise an error."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]*", name):
         raise OneError(f"{name!r} is not the name of a host")
-    result = run(*FENCE_COMMAND, name.partition(".")[0], "off")
+    result = capture([*FENCE_COMMAND, name.partition(".")[0], "off"])
     if result.returncode != 0:
         raise OneError(f"{name} could not be fenced: {result.stderr.strip()[-300:]}")
 
@@ -276,7 +259,7 @@ def ensure_vms_stopped(oned: Client, host_id: int, may_fence: bool) -> "list[int
         if not may_fence:
             return None
         fence(name)
-        oned.call("one.host.update", host_id, f'{FENCED_AT}="{int(time.time())}"', _MERGE)
+        oned.call("one.host.update", host_id, f'{FENCED_AT}="{int(time.time())}"', MERGE)
         log(f"{name} was fenced; it had {len(vm_ids)} virtual machines")
     return vm_ids
 
@@ -316,11 +299,8 @@ def main() -> int:
     syslog.openlog("b2ct-host-failure", syslog.LOG_PID, syslog.LOG_DAEMON)
     try:
         host = read_xml(base64.b64decode(options.host).decode("utf-8", "replace"))
-        return (
-            0
-            if handle_failed_host(Client(), int(text_of(host, "ID")), options, UNKNOWN_TIMEOUT_S)
-            else 1
-        )
+        host_id = int(text_of(host, "ID"))
+        return 0 if handle_failed_host(Client(), host_id, options, UNKNOWN_TIMEOUT_S) else 1
     except (OneError, OSError, ValueError) as error:
         log(f"host failure hook: {getattr(error, 'reason', error)}", syslog.LOG_ERR)
         return 1

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 from .. import appliances, rounds
 from ..bans import Bans
 from ..causes import Cause, Problem
-from ..client import Client
+from ..client import MERGE, Client
 from ..pools import read_pool
 from ..user_text import number_of, text_of, write_template
 from ..vms import MINE
@@ -20,7 +20,6 @@ NAME = "marketplace"
 PAUSE_S = 15
 #: In the unit's RuntimeDirectory, so nothing is served while this program is stopped.
 LINKS_DIR = "/run/b2ct-marketplace/public"
-_MERGE = 1
 #: For chmod: -1 keeps the owner's three rights.
 _OWNER_ONLY = (-1, -1, -1, 0, 0, 0, 0, 0, 0)
 
@@ -40,7 +39,7 @@ def register(oned: Client, settings: "dict[str, Any]") -> Element:
         market_id = oned.call("one.market.allocate", template)
         return oned.info("one.market.info", market_id)
     if any(text_of(market, f"TEMPLATE/{key}") != value for key, value in attributes.items()):
-        oned.call("one.market.update", number_of(market, "ID"), write_template(attributes), _MERGE)
+        oned.call("one.market.update", number_of(market, "ID"), write_template(attributes), MERGE)
     return market
 
 

@@ -21,6 +21,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ..client import Client, OneError, RefusedError
+from ..commands import capture
 from ..user_text import printable
 from . import kept_config
 from .kept_config import unit_property
@@ -49,12 +50,11 @@ def succeeds(*argv: str) -> bool:
 def is_running(unit: str) -> bool:
     """Return whether a unit is active, starting or restarting, and is not about to stop."""
     argv = ["systemctl", "list-jobs", "--no-legend", f"{unit}.service"]
-    job_fields = set(subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.split())
-    if job_fields & {b"start", b"restart", b"stop"}:
-        return b"stop" not in job_fields
-    argv = ["systemctl", "is-active", unit]
-    state = subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.strip()
-    return state in (b"active", b"activating", b"reloading")
+    job_fields = set(capture(argv, stderr=None).stdout.split())
+    if job_fields & {"start", "restart", "stop"}:
+        return "stop" not in job_fields
+    state = capture(["systemctl", "is-active", unit], stderr=None).stdout.strip()
+    return state in ("active", "activating", "reloading")
 
 
 def in_pacemaker(unit: str) -> bool:
@@ -135,9 +135,9 @@ def _own_error(unit: str, since: float, old_log_lines: "list[str]") -> str:
     argv = ["journalctl", f"--unit={unit}", f"--since=@{since:.0f}", "--output=cat", "--quiet"]
     lines = []
     with contextlib.suppress(FileNotFoundError):
-        journal = subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout
+        journal = capture(argv, stderr=None).stdout
         # Each attempt logs the same lines.
-        lines += list(dict.fromkeys(journal.decode(errors="replace").splitlines()))[-_SHOWN_LINES:]
+        lines += list(dict.fromkeys(journal.splitlines()))[-_SHOWN_LINES:]
     lines += [line for line in _log_lines(unit) if line not in old_log_lines][-_SHOWN_LINES:]
     return "\n".join(f"  {printable(line, 300)}" for line in lines)
 

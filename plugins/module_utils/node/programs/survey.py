@@ -11,12 +11,12 @@ import os
 import pwd
 import re
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ..commands import capture
 from ..user_text import UnreadableError, printable, read_xml
 
 DATASTORES = Path("/var/lib/one/datastores")
@@ -28,24 +28,22 @@ MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 MAX_PATH_LENGTH = 4096
 
 
-def tool_output(*argv: str) -> bytes:
-    """Return a program's output, or ``b""`` if it is not installed. Exit if it fails."""
+def tool_output(*argv: str) -> str:
+    """Return a program's output, or ``""`` if it is not installed. Exit if it fails."""
     if not shutil.which(argv[0]):
-        return b""
-    result = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
+        return ""
+    result = capture(argv)
     if result.returncode:
-        sys.exit(
-            printable(f"{argv[0]}: {' '.join(result.stderr.decode(errors='replace').split())}")
-        )
+        sys.exit(printable(f"{argv[0]}: {' '.join(result.stderr.split())}"))
     return result.stdout
 
 
-def parse_valid_xml(*documents: bytes) -> "list[Element]":
+def parse_valid_xml(*documents: str) -> "list[Element]":
     """Parse XML documents, skipping unreadable ones such as a half-written file."""
     roots = []
     for document in documents:
         with contextlib.suppress(UnreadableError):
-            roots.append(read_xml(document.decode(errors="replace")))
+            roots.append(read_xml(document))
     return roots
 
 
@@ -69,7 +67,7 @@ def macs_and_disks(roots: "list[Element]") -> "dict[str, list[str]]":
 
 def domains() -> "list[str]":
     """Return the names of OpenNebula's guests in libvirt."""
-    names = tool_output(*VIRSH, "list", "--all", "--name").decode(errors="replace").split()
+    names = tool_output(*VIRSH, "list", "--all", "--name").split()
     return [name for name in names if re.fullmatch(r"one-[0-9]+", name)]
 
 
@@ -117,7 +115,7 @@ def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict
             documents = []
             for file in (*deployments[-1:], *entry.glob("vm.xml")):
                 with contextlib.suppress(FileNotFoundError):  # the VM has just moved or ended
-                    documents.append(file.read_bytes())
+                    documents.append(file.read_text("utf-8", "replace"))
             roots = parse_valid_xml(*documents)
             folders[entry.name] = macs_and_disks(roots)
             if documents and not roots:
@@ -141,7 +139,7 @@ def survey(ceph_user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict
         "files": image_files,
         "unreadable": sorted(unreadable_vm_ids),
         "datastores": [int(datastore.name) for datastore in datastores],
-        "volumes": sorted({name for name in volumes.decode().split() if "one-" in name}),
+        "volumes": sorted({name for name in volumes.split() if "one-" in name}),
     }
 
 

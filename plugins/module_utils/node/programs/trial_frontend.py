@@ -24,7 +24,7 @@ from ..commands import capture
 from ..ownership import Ownership, find_owned
 from ..pools import read_pool
 from ..user_text import number_of, numbers_in, printable, text_of, write_xml
-from ..vms import MINE, read_vms
+from ..vms import DONE, ENDING, MINE, Vm, read_vms
 
 #: The attribute that marks a test VM. Its value is the host, PID and start time of its creator.
 MARK = "B2CT_TEST_MACHINE"
@@ -38,12 +38,9 @@ _PAUSE_S = 0.5
 _LOG_LINES = 12
 #: A VM's log file. The second applies with USE_VMS_LOCATION in oned.conf (src/nebula/Nebula.cc).
 _LOG_PATHS = ("/var/log/one/{}.log", "/var/lib/one/vms/{}/vm.log")
-_DONE_STATE = "6"
 _VM_NAME = "b2ct-test-machine"
 #: The ports that test the security groups are the first unused ones from here downwards.
 _HIGHEST_PROBE_PORT = 65000
-#: LCM states of a VM that is being removed: EPILOG, SHUTDOWN and CLEANUP_DELETE.
-_TERMINATING_STATES = ("11", "12", "23")
 
 
 class TrialVm:
@@ -262,15 +259,15 @@ class TrialVm:
         """Terminate a VM, and wait until it is DONE. Raise OneError after the timeout."""
         deadline = time.monotonic() + REMOVAL_TIMEOUT_S
         while True:
-            vm = self._oned.info("one.vm.info", vm_id)
-            if vm.findtext("STATE") == _DONE_STATE:
+            vm = Vm(self._oned.info("one.vm.info", vm_id))
+            if vm.state == DONE:
                 return
             if time.monotonic() > deadline:
                 raise OneError(
                     f"VM {vm_id} is not gone after {REMOVAL_TIMEOUT_S:.0f} s; see: onevm"
                     f" show {vm_id}"
                 )
-            if vm.findtext("LCM_STATE") not in _TERMINATING_STATES:
+            if vm.lcm not in ENDING:
                 try:
                     self._oned.call("one.vm.action", "terminate-hard", vm_id)
                 except RefusedError:
@@ -369,8 +366,7 @@ def _is_leftover(mark: str) -> bool:
 def _start_time(pid: "int | str") -> str:
     """Return a process's start time from /proc/PID/stat, or "" if it does not exist."""
     try:
-        with Path(f"/proc/{pid}/stat").open() as file:
-            return file.read().rpartition(")")[2].split()[19]
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
     except OSError:
         return ""
 
@@ -412,12 +408,8 @@ def serve(vm: TrialVm) -> None:
                 time.sleep(_PAUSE_S)
 
 
-def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
-    raise SystemExit(1)
-
-
 def main() -> None:
     """Serve requests, turning signals into a normal exit so that the VM is still removed."""
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(signal_number, _exit_on_signal)
+        signal.signal(signal_number, lambda *_: sys.exit(1))
     serve(TrialVm(*sys.argv[1:4]))

@@ -23,6 +23,8 @@ import tempfile
 import time
 from typing import Any
 
+from ..commands import capture
+
 _CLONE_NEWNET = 0x40000000
 _PAUSE_S = 0.5
 _CONNECT_TIMEOUT_S = 2.0
@@ -79,13 +81,9 @@ def join_bridge(bridge: str, own_address: str, vm_address: str) -> None:
         ["ip", "link", "set", "eth0", "up"],
         ["ip", *ip_family, "route", "add", f"{vm_address}/{prefix_length}", "dev", "eth0"],
     ):
-        result = subprocess.run(
-            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
-        )
+        result = capture(command, stderr=subprocess.STDOUT)
         if result.returncode:
-            raise SystemExit(
-                f"{' '.join(command)}: {result.stdout.decode(errors='replace').strip()}"
-            )
+            raise SystemExit(f"{' '.join(command)}: {result.stdout.strip()}")
 
 
 def ssh_responds(address: str, port: int) -> bool:
@@ -117,25 +115,19 @@ def run_script(address: str, port: int, user: str, key_file: str, script: str) -
     """Run a shell script as root in the VM; return its output, or why it has failed."""
     shell = 'if [ "$(id -u)" = 0 ]; then sh; else sudo -n sh; fi'
     for _ in range(2):
+        ssh = _ssh_argv(address, port, user, key_file, _BUSY_VM_TIMEOUT_S)
         try:
-            result = subprocess.run(
-                [*_ssh_argv(address, port, user, key_file, _BUSY_VM_TIMEOUT_S), shell],
-                input=script.encode(),
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-                timeout=SCRIPT_TIMEOUT_S,
-                check=False,
-            )
+            result = capture([*ssh, shell], input=script, timeout=SCRIPT_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             return f"no answer within {SCRIPT_TIMEOUT_S:.0f} s"
-        output = result.stdout.decode(errors="replace")
+        output = result.stdout
         # cloud-init answers a root login with the name of the user to use; retry as that user.
         user_hint = re.match('Please login as the user "([a-z_][a-z0-9_-]*)"', output)
         if not user_hint:
             break
         user = user_hint.group(1)
     if result.returncode:
-        output = f"exit code {result.returncode}: {output} {result.stderr.decode(errors='replace')}"
+        output = f"exit code {result.returncode}: {output} {result.stderr}"
     return output[-_MAX_OUTPUT_CHARS:]
 
 
@@ -220,10 +212,6 @@ def _on_alarm(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise TimeoutError
 
 
-def _exit_on_signal(*_: Any) -> None:  # noqa: ANN401
-    raise SystemExit(1)
-
-
 def main() -> None:
     """Read the request, wait for SSH, log in, and run the optional port probe and script.
 
@@ -233,7 +221,7 @@ def main() -> None:
     without the event ``in``.
     """
     for signal_number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        signal.signal(signal_number, _exit_on_signal)
+        signal.signal(signal_number, lambda *_: sys.exit(1))
     signal.signal(signal.SIGALRM, _on_alarm)
     request = json.loads(sys.stdin.readline())
     address = request["address"]

@@ -7,7 +7,6 @@ It prints what it changes. The exit code is 75 if oned does not answer.
 """
 
 import argparse
-import fcntl
 import os
 import shutil
 import sys
@@ -16,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from ..client import AUTHENTICATION, Client, OneError, RefusedError
+from ..locking import locked
 from ..pools import read_pool
 from ..upload_folder import TMPDIR_LINK, UPLOAD_FOLDER
 from ..user_text import printable, text_of
@@ -83,12 +83,8 @@ def remove_finished(oned: Client, folder: Path) -> "Iterator[str]":
 def _remove(upload: Path) -> None:
     """Remove a file or folder. A running import has locked its folder: BlockingIOError."""
     if upload.is_dir() and not upload.is_symlink():
-        descriptor = os.open(upload, os.O_RDONLY)
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        with locked(upload, wait=False):
             shutil.rmtree(upload)
-        finally:
-            os.close(descriptor)
     else:
         upload.unlink()
 

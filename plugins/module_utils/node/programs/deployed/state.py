@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from ...commands import capture
 from ...lists import numbered
 from ...user_text import UnreadableError, printable, read_xml
 
@@ -53,10 +54,8 @@ def is_running(program: str) -> bool:
 def run_command(*argv: str) -> "tuple[int, str]":
     """Run a command for at most 20 seconds, and return its exit code and output."""
     timed_argv = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
-    result = subprocess.run(
-        timed_argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
-    )
-    return result.returncode, result.stdout.decode(errors="replace")
+    result = capture(timed_argv, stderr=subprocess.DEVNULL, cwd="/")
+    return result.returncode, result.stdout
 
 
 def _find(folder: str, *expression: str) -> "tuple[int, str]":

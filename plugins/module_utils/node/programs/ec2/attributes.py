@@ -1,6 +1,7 @@
 """The attributes of an instance: its type and its user data can change while it is off."""
 
 from ... import vms as vm
+from ...client import MERGE
 from ...user_text import merged_vector, text_of, write_template
 from ...vms import Vm
 from .account import ATTRIBUTE, Account, decode_metadata, encode_metadata
@@ -10,8 +11,6 @@ from .instances import find_instances, instance_description, instance_id
 from .launch import checked_user_data
 from .states import state_of
 from .wire import Values
-
-_MERGE = 1
 
 
 def _instance_attributes(instance: Vm) -> Values:
@@ -79,7 +78,7 @@ def _set_user_data(account: Account, instance: Vm, encoded: str) -> None:
     if instance.element.find("TEMPLATE/CONTEXT/USER_DATA") is not None:  # cloud-init prefers it
         context["USER_DATA"] = context["USERDATA"]
     text = write_template({}, merged_vector("CONTEXT", None, context))
-    account.oned.call("one.vm.updateconf", instance.vm_id, text, _MERGE)
+    account.oned.call("one.vm.updateconf", instance.vm_id, text, MERGE)
 
 
 def _set_type(account: Account, instance: Vm, name: str) -> None:
@@ -89,6 +88,4 @@ def _set_type(account: Account, instance: Vm, name: str) -> None:
     size["VCPU"] = size["VCPU"] or "1"
     metadata = encode_metadata({**decode_metadata(instance.element, "USER_TEMPLATE"), "type": name})
     account.oned.call("one.vm.resize", instance.vm_id, write_template(size), True)
-    account.oned.call(
-        "one.vm.update", instance.vm_id, write_template({ATTRIBUTE: metadata}), _MERGE
-    )
+    account.oned.call("one.vm.update", instance.vm_id, write_template({ATTRIBUTE: metadata}), MERGE)

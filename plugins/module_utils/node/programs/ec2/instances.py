@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from ... import vms as vm
-from ...client import AUTHORIZATION, NO_EXISTS, BadAnswerError, RefusedError
+from ...client import AUTHORIZATION, MERGE, NO_EXISTS, BadAnswerError, RefusedError
 from ...persistent_disks import termination_risk
 from ...pools import NewerFormatError
 from ...user_text import number_of, text_of, write_template
@@ -21,7 +21,6 @@ from .wire import Values
 #: How long a terminated instance stays in the list of all instances.
 _TERMINATED_LISTED_S = 3600
 _MAX_IDS = 1000
-_MERGE = 1
 _FILTERS = {
     "instance-id": "InstanceId", "instance-state-name": "State.Name", "image-id": "ImageId",
     "instance-state-code": "State.Code", "instance-type": "InstanceType", "key-name": "KeyName",
@@ -290,7 +289,7 @@ def _retag(account: Account, request: Values, change: "Callable[[Values], Values
             text = write_template(
                 {ATTRIBUTE: encode_metadata({**metadata, "tags": change(metadata["tags"])})}
             )
-            account.oned.call("one.vm.update", instance.vm_id, text, _MERGE)
+            account.oned.call("one.vm.update", instance.vm_id, text, MERGE)
 
 
 def create_tags(account: Account, request: Values) -> None:

@@ -7,7 +7,6 @@ CODES = {
     "pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64,
     "stopped": 80,
 }  # fmt: skip
-CLONING_FAILURE = 11
 SHUTDOWN_POWEROFF = 18
 _STOPPED = (vm.STOPPED, vm.SUSPENDED, vm.POWEROFF, vm.UNDEPLOYED)
 #: Values of ``LCM_STATE``. In any other, except failures and termination, the guest is running.
@@ -21,7 +20,7 @@ _BUSY_WHILE_OFF = frozenset(
 
 def has_failed(instance: Vm) -> bool:
     """Return whether a VM is in a failure state, from which an admin must recover it."""
-    return instance.lcm in vm.FAILURES or instance.state == CLONING_FAILURE
+    return instance.lcm in vm.FAILURES or instance.state == vm.CLONING_FAILURE
 
 
 def is_busy(instance: Vm) -> bool:

@@ -10,14 +10,13 @@ may repeat a mail, but never acts without one.
 
 import argparse
 import contextlib
-import fcntl
 import json
-import os
 import sys
 import time
 from pathlib import Path
 
 from ...client import Client, OneError
+from ...locking import locked
 from ...mail import Mailer
 from ...user_text import printable
 from .cloud import CloudView
@@ -47,9 +46,7 @@ def run(arguments: "list[str]", now: int) -> int:
                 return 0
             if options.act:
                 # Serialize runs by locking this folder, which a deployment never replaces.
-                lock_fd = os.open(Path(settings["auth_file"]).parent, os.O_RDONLY)
-                stack.callback(os.close, lock_fd)
-                fcntl.flock(lock_fd, fcntl.LOCK_EX)
+                stack.enter_context(locked(Path(settings["auth_file"]).parent))
             notebook = NoteStore(settings["auth_file"], Path(settings["store"]).with_name("idle"))
             cloud = CloudView(Client(settings["endpoint"], settings["auth_file"]), notebook, now)
             policy = IdlePolicy(settings, cloud, now)

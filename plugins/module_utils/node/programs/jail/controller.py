@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element
 
 from ...causes import Cause, Problem
-from ...client import BadAnswerError, Client, OneError, RefusedError
+from ...client import MERGE, BadAnswerError, Client, OneError, RefusedError
 from ...hypervisors import MAX_PARALLEL_HOSTS, HostError, run_on
 from ...mail import Mailer
 from ...pools import read_pool
@@ -40,7 +40,6 @@ _MAIL_AFTER_FAILURES = 4
 #: Report a bridge on which VMs have been failing for this long, and none has passed.
 _STUCK_S = 3600
 _OFFLINE = 8
-_MERGE = 1
 #: Where a space is inserted to break up ]] and ^_ in a note: it quotes a guest, and oneadmin's
 #: calls are not filtered. See guard/values.py.
 _UNSAFE_JOINTS = re.compile(r"(?<=\])(?=\])|(?<=\^)(?=_)")
@@ -362,7 +361,7 @@ class QuarantineController:
                 # An owner's lock blocks oneadmin's updates, too.
                 if previous_notes.get(vm_id) != note and not vm.locked:
                     if read_vm(oned, vm_id).attribute(NOTE) != note:
-                        oned.call("one.vm.update", vm_id, write_template({NOTE: note}), _MERGE)
+                        oned.call("one.vm.update", vm_id, write_template({NOTE: note}), MERGE)
                     self._notes[vm_id] = note
                 elif vm_id in previous_notes:
                     self._notes[vm_id] = previous_notes[vm_id]

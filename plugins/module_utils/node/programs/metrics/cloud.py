@@ -1,12 +1,12 @@
 """The collectors of libvirt and OpenNebula."""
 
 import re
-import subprocess
 from collections.abc import Iterable
 from typing import Any
 from xml.etree.ElementTree import Element
 
 from ...client import Client, RefusedError
+from ...commands import capture
 from ...user_text import number_of, text_of
 from ...vms import ACTIVE, FAILURES, UNKNOWN, read_vms
 from .probe import TIMEOUT_S, MetricsError, log_error, run
@@ -22,10 +22,8 @@ LIBVIRT_STATES = {
 }  # fmt: skip
 
 
-def collect_libvirt(config: "dict[str, Any]") -> "Iterable[Sample]":
+def collect_libvirt(_settings: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield metrics of this hypervisor's VMs, from virsh in read-only mode."""
-    if not config["libvirt"]:
-        return
     domstats = run(
         "virsh", "--readonly", "--connect", "qemu:///system", "domstats", "--raw",
         "--state", "--cpu-total", "--balloon", "--vcpu",
@@ -51,8 +49,6 @@ def collect_libvirt(config: "dict[str, Any]") -> "Iterable[Sample]":
 def opennebula(config: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield metrics of oned's hosts, VMs and datastores; on a standby, only that it is one."""
     settings = config["opennebula"]
-    if not settings["enabled"]:
-        return
     if is_standby():
         yield "opennebula_active", {}, 0
         return
@@ -94,12 +90,5 @@ def opennebula(config: "dict[str, Any]") -> "Iterable[Sample]":
 
 def is_standby() -> bool:
     """Return whether oned is stopped on purpose: not running, and not enabled at boot."""
-    states = []
-    for verb in ("is-active", "is-enabled"):
-        result = subprocess.run(
-            ["systemctl", "--quiet", verb, "opennebula.service"],
-            check=False,
-            stderr=subprocess.DEVNULL,
-        )
-        states.append(result.returncode == 0)
-    return not any(states)
+    verbs = ("is-active", "is-enabled")
+    return all(capture(["systemctl", verb, "opennebula.service"]).returncode for verb in verbs)

@@ -13,8 +13,6 @@ from .samples import Sample
 def collect_squid(settings: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield metrics from Squid's cache manager, which answers only on localhost."""
     port = int(settings["squid_port"])
-    if not port:
-        return
     lines = re.findall(r"^([a-z_.]+) = ([0-9.]+)$", squid_page(port, "counters"), re.MULTILINE)
     counters = {name: float(value) for name, value in lines}
     metric_names = {

@@ -1,8 +1,8 @@
 """The collectors of failed units, held updates, certificates, backups and helper services."""
 
-import calendar
 import contextlib
 import glob
+import ssl
 import time
 from collections.abc import Iterable
 from pathlib import Path
@@ -54,8 +54,7 @@ def collect_certificates(settings: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield the expiry of certificates."""
     for file in sorted(Path(settings["certificates"]).glob("*/cert.pem")):
         line = run("openssl", "x509", "-noout", "-enddate", "-in", str(file))
-        end_date = line.strip().partition("=")[2].replace(" GMT", "")
-        expires_at = calendar.timegm(time.strptime(end_date, "%b %d %H:%M:%S %Y"))
+        expires_at = ssl.cert_time_to_seconds(line.strip().partition("=")[2])
         yield "certificate_expiry_seconds", {"name": file.parent.name}, expires_at
 
 

@@ -1,11 +1,10 @@
 """A logical volume of the LVM drivers, as one host sees it."""
 
-import fcntl
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from ...storage_drivers import lock_files
+from ...storage_drivers import locked_group
 from ...user_text import text_of
 from .attempts import BlockVolume
 from .hosts import StepError, run_on
@@ -56,17 +55,9 @@ class Volume(BlockVolume):
         """Return whether the volume is in a thin pool, which zeroes new blocks."""
         return self.field("pool_lv").endswith("-pool")
 
-    @contextmanager
-    def locked(self) -> "Iterator[None]":
-        """Hold the drivers' file locks, the only protection of the volume group's metadata."""
-        with ExitStack() as open_locks:
-            for lock_file in lock_files(self.group):
-                fcntl.flock(open_locks.enter_context(lock_file.open("a")), fcntl.LOCK_EX)
-            yield
-
     def create(self, size_bytes: int) -> None:
         """Create and activate a thick volume. The LUN's old data is not erased."""
-        with self.locked():
+        with locked_group(self.group):
             self.lvm(
                 "lvcreate", "--wipesignatures", "n", f"-L{size_bytes}B", "-n", self.name, self.group
             )
@@ -87,7 +78,7 @@ class Volume(BlockVolume):
         """Remove the volume if it exists, and related volumes with a suffix such as ``_s0``."""
         names = [name for name in self._names_in_group() if f"{name}_".startswith(f"{self.name}_")]
         if names:
-            with self.locked():
+            with locked_group(self.group):
                 self.lvm("lvremove", "-y", *(f"{self.group}/{name}" for name in names))
 
     @contextmanager

@@ -1,7 +1,6 @@
 """Limit the space that the site's marketplace takes. OpenNebula has no quota for appliances."""
 
 import fcntl
-import os
 import resource
 import shutil
 import sys
@@ -10,6 +9,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ...appliances import KEEP_FREE, SIZE, disk_sizes, file_name
+from ...atomic import flush_to_disk
 from ...user_text import number_of, text_of
 from .bridges import encode_action, read_action
 from .hosts import StepError
@@ -108,14 +108,6 @@ def _commit_disk(disk: Path) -> None:
     """
     folder = disk.parent.parent
     disk.chmod(0o644)  # for nginx
-    _fsync(disk)
+    flush_to_disk(disk)
     disk.rename(folder / disk.name)
-    _fsync(folder)
-
-
-def _fsync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    flush_to_disk(folder)

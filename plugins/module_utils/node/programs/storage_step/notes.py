@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from ...atomic import flush_to_disk
 from .hosts import StepError, call_helper
 
 _CLEANUP = "cleanup"
@@ -36,11 +37,7 @@ class Notes:
         self.remove("new")
         self._path("new").symlink_to(text)
         self._path("new").replace(self._path(name))
-        folder_fd = os.open(self.folder, os.O_RDONLY)
-        try:
-            os.fsync(folder_fd)
-        finally:
-            os.close(folder_fd)
+        flush_to_disk(self.folder)
 
     def remove(self, name: str) -> None:
         """Remove the value stored under a name, if there is one."""

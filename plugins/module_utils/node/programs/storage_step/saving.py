@@ -4,7 +4,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from ...client import OneError
+from ...client import MERGE, OneError
 from ...persistent_disks import has_booted, is_copied
 from ...storage_drivers import SHARED_FS_DRIVERS
 from ...user_text import number_of, text_of
@@ -25,7 +25,6 @@ from .stored_vms import DiskLocation, is_disk, locate_disk
 _VOLUME_TO_FILE_DRIVERS = ("fs_lvm", "fs_lvm_ssh")
 #: The state of ``onevm recover --recreate``, which asks for new disks.
 _CLEANUP_RESUBMIT = 15
-_MERGE = 1
 
 
 def save_persistent_disk(step: Step) -> int:
@@ -74,7 +73,7 @@ def refuse_if_unsaved(step: Step) -> None:
     )
     with suppress(OneError):  # the VM is gone from the lists, so tell the image's owner
         template = f'ERROR="VM {step.vm.vm_id} ended without saving this image. {message}"'
-        oned_client().call("one.image.update", number_of(disk, "IMAGE_ID"), template, _MERGE)
+        oned_client().call("one.image.update", number_of(disk, "IMAGE_ID"), template, MERGE)
     raise StepError(message)
 
 

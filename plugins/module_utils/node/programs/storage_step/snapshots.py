@@ -1,6 +1,6 @@
 """Keep snapshot actions from losing the disk or damaging other VMs' volumes."""
 
-from ...storage_drivers import SHARED_FS_DRIVERS, is_thin
+from ...storage_drivers import SHARED_FS_DRIVERS, is_thin, locked_group
 from ...user_text import text_of
 from .hosts import call_helper, is_true_on
 from .lvm import volume_of
@@ -39,7 +39,7 @@ def change_thin_volume(step: Step) -> int:
     if not is_thin(step.disk(path)):
         return step.run()  # the script refuses thick volumes
     volume = volume_of(step, host, path)
-    with volume.locked():
+    with locked_group(volume.group):
         if step.action == "snap_revert" and not volume.exists():
             # An earlier attempt has removed the volume. Recreate it, or the script fails to remove
             # it.

@@ -2,14 +2,13 @@
 
 from pathlib import Path
 
-from ...storage_drivers import is_thin
+from ...storage_drivers import is_thin, locked_group
 from ...vms import size_of
 from .attempts import creating_volume
 from .hosts import StepError, call_helper, run_on
+from .image_files import is_luks
 from .lvm import MIB, Volume, volume_of
 from .step import Step, split_location
-
-_LUKS_MAGIC = b"LUKS\xba\xbe"
 
 
 def create(step: Step) -> int:
@@ -53,8 +52,7 @@ def _size_for_image(step: Step, path: Path) -> int:
     file's size, rounded up to a whole MiB.
     """
     image = split_location(step.arguments[0])[1]
-    with image.open("rb") as file:
-        header_mib = 4 if file.read(len(_LUKS_MAGIC)) == _LUKS_MAGIC else 0
+    header_mib = 4 if is_luks(image) else 0
     file_mib = -(-image.stat().st_size // MIB)
     return max(size_of(step.disk(path), "SIZE") + header_mib, file_mib) * MIB
 
@@ -76,7 +74,7 @@ def resize(step: Step) -> int:
     scratch_volume.remove()
     scratch_volume.create(extra_bytes)
     scratch_volume.zero()
-    with volume.locked():
+    with locked_group(volume.group):
         extents = scratch_volume.field("seg_pe_ranges").split()
         volume.lvm("lvremove", "-y", scratch_volume)
         volume.lvm("lvextend", f"-L{size_bytes}B", volume, *extents)

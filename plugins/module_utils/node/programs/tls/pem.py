@@ -1,13 +1,13 @@
 """Read and create keys and certificates with the ``openssl`` command."""
 
-import calendar
 import contextlib
 import re
 import socket
-import subprocess
+import ssl
 import tempfile
-import time
 from pathlib import Path
+
+from ...commands import capture
 
 DAY_S = 86400
 _DNS_NAME = re.compile(r"(?:\*\.)?[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)*")
@@ -20,22 +20,13 @@ class TlsError(Exception):
     """An error; the message is one line with the cause and the solution."""
 
 
-def openssl(*arguments: str, stdin: "str | bytes" = "") -> str:
+def openssl(*arguments: str, stdin: str = "") -> str:
     """Run openssl, and return its output. Secrets are passed in ``stdin``, never as arguments."""
-    data = stdin.encode() if isinstance(stdin, str) else stdin
-    result = subprocess.run(
-        ["openssl", *arguments],
-        input=data,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        check=False,
-    )
+    result = capture(["openssl", *arguments], input=stdin)
     if result.returncode:
-        error_lines = result.stderr.decode(errors="replace").strip().splitlines()
-        raise TlsError(
-            "openssl {}: {}".format(arguments[0], error_lines[-1] if error_lines else "failed")
-        )
-    return result.stdout.decode()
+        reason = result.stderr.strip().rpartition("\n")[2] or "failed"
+        raise TlsError(f"openssl {arguments[0]}: {reason}")
+    return result.stdout
 
 
 def split_certificates(text: str) -> "list[str]":
@@ -46,9 +37,7 @@ def split_certificates(text: str) -> "list[str]":
 def expiry(certificate: str) -> float:
     """Return the expiry of a certificate in seconds since 1970."""
     line = openssl("x509", "-noout", "-enddate", stdin=certificate).strip()
-    not_after = line.partition("=")[2]
-    parsed = time.strptime(not_after.replace(" GMT", ""), "%b %d %H:%M:%S %Y")
-    return float(calendar.timegm(parsed))
+    return ssl.cert_time_to_seconds(line.partition("=")[2])
 
 
 def alt_names_of(certificate: str) -> "set[str]":

@@ -7,6 +7,8 @@ import subprocess
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ...commands import capture
+
 CHUNK_BYTES = 4 << 20
 #: The name of a volume while it is being restored.
 UNFINISHED_LV = "b2ct-restoring"
@@ -30,12 +32,10 @@ class Segment(NamedTuple):
 
 def lvm(*args: str) -> str:
     """Run an LVM command, and return its output."""
-    result = subprocess.run(
-        ["lvm", *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False
-    )
+    result = capture(["lvm", *args], stdin=subprocess.DEVNULL, stderr=None)
     if result.returncode:
         raise VolumeError(f"{args[0]} {args[-1]} has failed")
-    return result.stdout.decode()
+    return result.stdout
 
 
 def lvm_report(command: str, columns: str, *args: str) -> "list[dict[str, str]]":

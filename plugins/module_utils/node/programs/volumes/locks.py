@@ -1,17 +1,15 @@
 """The lock files on the front-end with which OpenNebula's LVM drivers guard a volume group."""
 
-import fcntl
 import os
 import shutil
 import signal
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
-from ...storage_drivers import LOCK_FOLDER, lock_files
+from ...storage_drivers import LOCK_FOLDER, locked_group
 from ..unpack import switch_user
 from .extents import VolumeError
 
@@ -21,25 +19,13 @@ _LOCK_TIMEOUT_S = 120
 _LEASE_S = 300
 
 
-@contextmanager
-def _locked(group: str) -> "Iterator[None]":
-    """Switch to oneadmin, and hold the LVM drivers' lock files of a volume group.
-
-    These are the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb).
-    """
-    switch_user("oneadmin")
-    with ExitStack() as open_locks:
-        for lock_file in lock_files(group):
-            fcntl.flock(open_locks.enter_context(lock_file.open("a")), fcntl.LOCK_EX)
-        yield
-
-
 def lock(group: str) -> int:
     """Hold the LVM drivers' locks of a volume group until standard input ends."""
     with suppress(FileExistsError, LookupError):
         LOCK_FOLDER.mkdir(parents=True)
         shutil.chown(str(LOCK_FOLDER), "oneadmin", "oneadmin")
-    with _locked(group):
+    switch_user("oneadmin")
+    with locked_group(group):
         print("locked", flush=True)
         sys.stdin.read()
     return 0
@@ -59,7 +45,8 @@ def lease(group: str) -> int:
 
     signal.signal(signal.SIGALRM, on_timeout)
     signal.alarm(_LOCK_TIMEOUT_S)
-    with _locked(group):
+    switch_user("oneadmin")
+    with locked_group(group):
         signal.alarm(0)
         token_file = tempfile.mkstemp(prefix="b2ct-lease-", dir=str(LOCK_FOLDER))[1]
         print(token_file, flush=True)
