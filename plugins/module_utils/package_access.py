@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import re
 import ssl
 import subprocess
@@ -258,7 +259,10 @@ def _write_or_delete(path: Path, text: str | None) -> None:
     # name.
     temporary = path.with_name(f".{path.name}~")
     temporary.touch(mode=0o600)
-    temporary.write_text(text, "utf-8", "surrogateescape")
+    with temporary.open("wb") as stream:
+        stream.write(text.encode("utf-8", "surrogateescape"))
+        stream.flush()
+        os.fsync(stream.fileno())
     temporary.chmod(path.stat().st_mode if path.exists() else 0o644)
     temporary.replace(path)
 
