@@ -26,11 +26,7 @@ def merged(cib: str, requested: Mapping[str, Any]) -> str:
     levels. Requested levels replace all old levels of their node. Everything else in the CIB
     (Pacemaker's XML configuration) is kept.
     """
-    root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
-    configuration = root if root.tag == "configuration" else root.find("configuration")
-    if configuration is None:
-        raise CibError("this is not a configuration of Pacemaker")
-    configuration = copy.deepcopy(configuration)
+    configuration = _parse_configuration(cib)
     properties = _find_or_add_child(
         _find_or_add_child(configuration, "crm_config"),
         "cluster_property_set",
@@ -69,17 +65,14 @@ def is_equal(cib: str, other_cib: str) -> bool:
 
 def diff_text(cib: str) -> str:
     """Return a configuration as indented text without secrets, for a diff."""
-    root = copy.deepcopy(_parse_configuration(cib))
+    root = _parse_configuration(cib)
     for pair in root.iter("nvpair"):
         if _SECRET_NAME.search(pair.get("name", "")):
             pair.set("value", "********")
     for node in root.iter():
         node.text = node.tail = None
-        ordered = dict(sorted(node.attrib.items()))
-        node.attrib.clear()
-        node.attrib.update(ordered)
-    if hasattr(ET, "indent"):  # from Python 3.9 on
-        ET.indent(root)
+        node.attrib = dict(sorted(node.attrib.items()))
+    ET.indent(root)
     return ET.tostring(root, encoding="unicode") + "\n"
 
 
@@ -136,10 +129,7 @@ def _find_or_add_child(parent: ET.Element, tag: str, name: str | None = None) ->
     for child in parent.findall(tag):
         if name is None or child.get("id") == name:
             return child
-    child = ET.SubElement(parent, tag)
-    if name is not None:
-        child.set("id", name)
-    return child
+    return ET.SubElement(parent, tag, {} if name is None else {"id": name})
 
 
 def _set_nvpairs(parent: ET.Element, values: Mapping[str, Any]) -> None:
@@ -150,12 +140,8 @@ def _set_nvpairs(parent: ET.Element, values: Mapping[str, Any]) -> None:
                 pair.set("value", _xml_value(value))
                 break
         else:
-            _add_nvpair(parent, name, value)
-
-
-def _add_nvpair(parent: ET.Element, name: str, value: Any) -> None:  # noqa: ANN401 - JSON's types
-    element_id = f"{parent.get('id')}-{name}"
-    ET.SubElement(parent, "nvpair", {"id": element_id, "name": name, "value": _xml_value(value)})
+            pair_id = f"{parent.get('id')}-{name}"
+            ET.SubElement(parent, "nvpair", id=pair_id, name=name, value=_xml_value(value))
 
 
 def _xml_value(value: Any) -> str:  # noqa: ANN401 - JSON's types
@@ -165,9 +151,7 @@ def _xml_value(value: Any) -> str:  # noqa: ANN401 - JSON's types
 def _add_nvpair_set(parent: ET.Element, tag: str, values: Mapping[str, Any] | None) -> None:
     """Add a ``tag`` element with one nvpair for each value; add nothing without values."""
     if values:
-        nvpair_set = ET.SubElement(parent, tag, {"id": f"{parent.get('id')}-{tag}"})
-        for name, value in values.items():
-            _add_nvpair(nvpair_set, name, value)
+        _set_nvpairs(ET.SubElement(parent, tag, {"id": f"{parent.get('id')}-{tag}"}), values)
 
 
 def _build_resource(spec: Mapping[str, Any]) -> ET.Element:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -70,4 +69,4 @@ def module_for(configured: str, devices: dict[str, Watchdog]) -> str:
 
 def is_module_loaded(module: str, folder: Path = Path("/sys/module")) -> bool:
     """Return whether a kernel module is loaded, or built into the kernel."""
-    return (folder / re.sub("-", "_", module)).is_dir()
+    return (folder / module.replace("-", "_")).is_dir()

@@ -163,8 +163,8 @@ clock:
 import concurrent.futures
 import os
 import re
+import shutil
 import socket
-import stat
 import sys
 import urllib.error
 from collections.abc import Callable, Iterable, Iterator
@@ -172,6 +172,7 @@ from http.client import HTTPException
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
+from ansible.module_utils import distro
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import Settings
 from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_url
@@ -180,20 +181,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import
 _LISTEN_STATES = {"tcp": "0A", "udp": "07"}
 _ESTABLISHED = "01"
 _SSH_PORT = 22
-
-
-def read_os_release() -> dict[str, str]:
-    """Return ID, ID_LIKE, VERSION_ID and PRETTY_NAME of the node's os-release."""
-    for path in (Path("/etc/os-release"), Path("/usr/lib/os-release")):
-        if path.exists():
-            lines = path.read_text(encoding="utf-8", errors="replace").splitlines()
-            pairs = (line.strip().partition("=") for line in lines)
-            return {
-                name: value.strip("\"'")
-                for name, _, value in pairs
-                if name in ("ID", "ID_LIKE", "VERSION_ID", "PRETTY_NAME")
-            }
-    return {}
 
 
 def check_in_parallel(
@@ -256,9 +243,9 @@ def programs_by_port(ports: Iterable[str], root: Path = Path("/proc")) -> dict[s
     port_by_inode: dict[str, str] = {}
     for protocol, state in _LISTEN_STATES.items():
         for table in (protocol, protocol + "6"):
-            for port, inode in _ports_and_inodes(root / "net" / table, state):
+            for port, fields in _sockets(root / "net" / table, state):
                 if f"{protocol}/{port}" in ports:
-                    port_by_inode[inode] = f"{protocol}/{port}"
+                    port_by_inode[fields[9]] = f"{protocol}/{port}"
     program_by_inode = {
         **dict.fromkeys(port_by_inode, "?"),
         **dict(_socket_owners(root, set(port_by_inode))),
@@ -267,11 +254,6 @@ def programs_by_port(ports: Iterable[str], root: Path = Path("/proc")) -> dict[s
     for inode, port_key in port_by_inode.items():
         listeners.setdefault(port_key, set()).add(program_by_inode[inode])
     return {port_key: sorted(names) for port_key, names in listeners.items()}
-
-
-def _ports_and_inodes(table: Path, state: str) -> Iterator[tuple[int, str]]:
-    """Yield (local port, inode) of each socket in a state, from a table in /proc/net."""
-    return ((port, fields[9]) for port, fields in _sockets(table, state))
 
 
 def _sockets(table: Path, state: str) -> Iterator[tuple[int, list[str]]]:
@@ -310,9 +292,7 @@ def _socket_owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
     """Yield (inode, program name) for each process that has one of these sockets open."""
     if not inodes:
         return
-    for proc_dir in root.iterdir():
-        if not proc_dir.name.isdigit():
-            continue
+    for proc_dir in root.glob("[0-9]*"):
         try:
             descriptors = list((proc_dir / "fd").iterdir())
             program = (proc_dir / "comm").read_text(encoding="utf-8", errors="replace").strip()
@@ -330,17 +310,16 @@ def _socket_owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
 def unreadable_programs(root: Path = Path("/proc")) -> list[str]:
     """Return the programs whose sockets even root cannot read."""
     names = set()
-    for proc_dir in root.iterdir():
-        if proc_dir.name.isdigit():
-            name = f"process {proc_dir.name}"
-            try:
-                name = (proc_dir / "comm").read_text(encoding="utf-8", errors="replace").strip()
-                for descriptor in (proc_dir / "fd").iterdir():
-                    os.readlink(descriptor)  # noqa: PTH115 - it is not a path
-            except PermissionError:
-                names.add(name)
-            except OSError:  # the process has ended
-                continue
+    for proc_dir in root.glob("[0-9]*"):
+        name = f"process {proc_dir.name}"
+        try:
+            name = (proc_dir / "comm").read_text(encoding="utf-8", errors="replace").strip()
+            for descriptor in (proc_dir / "fd").iterdir():
+                descriptor.readlink()
+        except PermissionError:
+            names.add(name)
+        except OSError:  # the process has ended
+            continue
     return sorted(names)
 
 
@@ -362,16 +341,7 @@ def free_mb(folder: str) -> int:
     path = Path(folder)
     while not path.exists() and path != path.parent:
         path = path.parent
-    usage = os.statvfs(path)
-    return (usage.f_bavail * usage.f_frsize) >> 20
-
-
-def is_block_device(path: str) -> bool:
-    """Return whether a path is a block device, or a link to one."""
-    try:
-        return stat.S_ISBLK(Path(path).stat().st_mode)
-    except OSError:
-        return False
+    return shutil.disk_usage(path).free >> 20
 
 
 ARGUMENTS = {
@@ -426,7 +396,7 @@ def main() -> None:
     module.exit_json(
         changed=False,
         seen={
-            "release": read_os_release(),
+            "release": {key.upper(): value for key, value in distro.os_release_info().items()},
             "unresolved": check_in_parallel(params["names"], resolve_error, timeout),
             "silent": check_in_parallel(
                 params["repositories"],
@@ -434,7 +404,7 @@ def main() -> None:
                 timeout + 2,
             ),
             "not_mounted": [path for path in params["mounts"] if not os.path.ismount(path)],
-            "no_device": [path for path in params["devices"] if not is_block_device(path)],
+            "no_device": [path for path in params["devices"] if not Path(path).is_block_device()],
             "taken": programs_by_port(
                 {f"{row['protocol']}/{row['port']}" for row in params["ports"]}
             ),

@@ -146,14 +146,10 @@ def files_problem(account: Any, user_keys: List[str], patterns: List[str]) -> Op
             problem = problem or f"{path} is missing"
             continue
         checked_paths = [path, path.parent, *([home] if home in path.parents else [])]
-        wrong_mode = next(
-            filter(
-                None, (mode_problem(checked_path, account.pw_uid) for checked_path in checked_paths)
-            ),
-            None,
-        )
-        if wrong_mode:
-            return wrong_mode
+        for checked_path in checked_paths:
+            wrong_mode = mode_problem(checked_path, account.pw_uid)
+            if wrong_mode:
+                return wrong_mode
         lines = path.read_text(encoding="utf-8", errors="replace").splitlines()
         authorized_keys = {key_body(line) for line in lines if not line.lstrip().startswith("#")}
         if authorized_keys & {key_body(line) for line in user_keys} - {None}:

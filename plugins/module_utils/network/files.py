@@ -114,7 +114,7 @@ def _parse_networkd(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
     for path in sorted(files):
         settings = list(ini_entries(files[path]))
         if path.endswith(".netdev"):
-            name = _first_value(settings, "NetDev", "Name") or ""
+            name = _first_value(settings, "NetDev", "Name")
             netdevs[name] = Device(
                 name,
                 _first_value(settings, "NetDev", "Kind") or "card",
@@ -124,11 +124,8 @@ def _parse_networkd(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
             device = Device(
                 _matched_device(settings, nics_by_mac), text=strip_comments(files[path])
             )
-            device.controller = (
-                _first_value(settings, "Network", "Bond")
-                or _first_value(settings, "Network", "Bridge")
-                or ""
-            )
+            bond = _first_value(settings, "Network", "Bond")
+            device.controller = bond or _first_value(settings, "Network", "Bridge")
             for section, key, value in settings:
                 if (section, key) == ("Network", "VLAN"):
                     vlan_parents[value] = device.name
@@ -146,9 +143,7 @@ def _parse_networkd(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
 def _matched_device(settings: list[tuple[str, str, str]], nics_by_mac: Mapping[str, str]) -> str:
     """Return the name of the device that a .network file matches, by MAC address or name."""
     mac = _first_value(settings, "Match", "PermanentMACAddress")
-    return (
-        nics_by_mac.get(mac.lower(), mac) if mac else _first_value(settings, "Match", "Name") or ""
-    )
+    return nics_by_mac.get(mac.lower(), mac) if mac else _first_value(settings, "Match", "Name")
 
 
 def _parse_keyfiles(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) -> list[Device]:
@@ -159,14 +154,14 @@ def _parse_keyfiles(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
         if not path.endswith(".nmconnection"):
             continue
         settings = list(ini_entries(files[path]))
-        kind = _first_value(settings, "connection", "type") or ""
+        kind = _first_value(settings, "connection", "type")
         mac = _first_value(settings, "ethernet", "mac-address")
         name = (
             nics_by_mac.get(mac.lower(), mac)
             if mac
             else _first_value(settings, "connection", "interface-name")
         )
-        device = Device(name or _first_value(settings, "connection", "id") or "")
+        device = Device(name or _first_value(settings, "connection", "id"))
         device.kind = "card" if kind in {"ethernet", "infiniband"} else kind
         device.text = strip_comments(files[path])
         device.creation_settings = "".join(
@@ -174,9 +169,9 @@ def _parse_keyfiles(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
             for section, key, value in settings
             if section in {"bond", "vlan"} or (section, key) == ("connection", "uuid")
         )
-        device.uuid = _first_value(settings, "connection", "uuid") or ""
-        device.controller = _first_value(settings, "connection", "master") or ""
-        parents[device.name] = _first_value(settings, "vlan", "parent") or ""
+        device.uuid = _first_value(settings, "connection", "uuid")
+        device.controller = _first_value(settings, "connection", "master")
+        parents[device.name] = _first_value(settings, "vlan", "parent")
         parsed.append(device)
     names_by_uuid = {device.uuid: device.name for device in parsed}
     for device in parsed:
@@ -185,15 +180,11 @@ def _parse_keyfiles(files: Mapping[str, str], nics_by_mac: Mapping[str, str]) ->
     return parsed
 
 
-def _first_value(settings: Iterable[tuple[str, str, str]], section: str, key: str) -> str | None:
-    return next(
-        (
-            value
-            for entry_section, entry_key, value in settings
-            if (entry_section, entry_key) == (section, key)
-        ),
-        None,
-    )
+def _first_value(settings: Iterable[tuple[str, str, str]], section: str, key: str) -> str:
+    for entry_section, entry_key, value in settings:
+        if (entry_section, entry_key) == (section, key):
+            return value
+    return ""
 
 
 def plan_activation(before: Mapping[str, Device], after: Mapping[str, Device]) -> Activation:
