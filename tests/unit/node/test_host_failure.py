@@ -333,8 +333,8 @@ def test_router_of_an_ipv6_only_host_is_found_with_its_interface(
     }
     monkeypatch.setattr(
         hook,
-        "run",
-        lambda *words: types.SimpleNamespace(stdout=json.dumps(ip_outputs[" ".join(words)])),
+        "capture",
+        lambda words: types.SimpleNamespace(stdout=json.dumps(ip_outputs[" ".join(words)])),
     )
     assert hook.routers("2001:db8::21") == ["fe80::1%eth1"]
 
