@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.lab.image import MessageCallback
-from b2ct.lab.qemu import QEMU_PROGRAM
+from b2ct.lab.qemu import BARE_QEMU
 from b2ct.system.process import tied
 
 _KVM_DEVICE: Final = Path("/dev/kvm")
@@ -34,23 +34,11 @@ def _boots_with_kvm(kernel: Path) -> bool:
     """Return whether a kernel prints its banner in time when QEMU boots it with KVM."""
     with tempfile.TemporaryDirectory(prefix="b2ct-kvm-") as folder:
         console_log = Path(folder, "console")
+        argv = [*BARE_QEMU, "-m", "256", "-no-reboot", "-serial", f"file:{console_log}"]
+        argv += ["-machine", "q35", "-accel", "kvm", "-cpu", "host"]
+        argv += ["-kernel", str(kernel), "-append", "console=ttyS0 panic=-1"]
         qemu = subprocess.Popen(
-            tied(
-                [
-                    *(
-                        QEMU_PROGRAM,
-                        "-nodefaults",
-                        "-no-user-config",
-                        "-display",
-                        "none",
-                        "-m",
-                        "256",
-                    ),
-                    *("-machine", "q35", "-accel", "kvm", "-cpu", "host", "-no-reboot"),
-                    *("-kernel", str(kernel), "-append", "console=ttyS0 panic=-1"),
-                    *("-serial", f"file:{console_log}"),
-                ]
-            ),
+            tied(argv),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

@@ -29,22 +29,16 @@ def set_cable(guest: RunningGuest, nic: str, *, up: bool) -> None:
         marker.touch()
 
 
-def pulled_nics(guest: RunningGuest) -> tuple[str, ...]:
-    """Return the names of the guest's NICs whose cables are pulled."""
-    folder = guest.folder / _MARKER_FOLDER
-    return tuple(sorted(file.name for file in folder.iterdir())) if folder.is_dir() else ()
-
-
 def restore_pulled_cables(guest: RunningGuest) -> None:
     """After a power-on, pull the cables that were pulled before it.
 
     :raises B2ctError: the guest's QEMU monitor does not answer.
     """
     deadline = time.monotonic() + _MONITOR_TIMEOUT_S
-    for nic in pulled_nics(guest):
+    for marker in sorted((guest.folder / _MARKER_FOLDER).glob("*")):
         while True:
             try:
-                qmp(guest.sockets / QMP, "set_link", name=nic, up=False)
+                qmp(guest.sockets / QMP, "set_link", name=marker.name, up=False)
                 break
             except B2ctError:
                 if time.monotonic() > deadline:

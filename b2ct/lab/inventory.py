@@ -74,17 +74,16 @@ def write_inventory(lab_dir: Path, running: LabDescription) -> Path:
         node_vars_dir = folder / "host_vars" / name
         node_vars_dir.mkdir(parents=True)
         _link_host_variables(site_dir / "host_vars", name, node_vars_dir)
-        lab_variables = {
+        lab_variables: dict[str, object] = {
             "ansible_connection": "ssh",
             # Ansible reuses an open connection by address, and the real server has the same
             # address.
             "ansible_control_path_dir": str(running.sockets),
-            **(
-                _guest_variables(lab_dir, running, guests[name])
-                if name in guests
-                else _unreachable_variables(name)
-            ),
         }
+        if name in guests:
+            lab_variables |= _guest_variables(lab_dir, running, guests[name])
+        else:
+            lab_variables |= _unreachable_variables(name)
         # JSON is YAML.
         (node_vars_dir / _LAB_VARS_FILE).write_text(json.dumps(lab_variables, indent=2) + "\n")
     # Write site.yml last: without the variables above, it would lead to the real servers.

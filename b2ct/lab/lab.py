@@ -68,8 +68,7 @@ class Lab:
     @property
     def supervisor(self) -> Process | None:
         """The lab's supervisor process, or None if it is not running."""
-        process = running.read_process_file(self.folder / running.SUPERVISOR_FILE)
-        return process if process is not None and process.alive else None
+        return running.live_process(self.folder / running.SUPERVISOR_FILE)
 
     def start_supervisor(self, *, end_with_caller: bool = False) -> None:
         """Start the lab's supervisor process, and wait until it answers. No guest is started.
@@ -107,21 +106,14 @@ class Lab:
         The supervisor's ``begin`` is that first start, which may resume a saved VM. A lab with a
         ``gateway`` is a rehearsal, whose servers were installed and need no identity.
         """
-        powered_off = [
-            guest for guest in self.running.guests if self.power(guest.name, "status") == "off"
-        ]
+        guests = self.running.guests
+        powered_off = [guest for guest in guests if self.power(guest.name, "status") == "off"]
         if self.running.gateway:
             return self._start_installed(powered_off, progress)
-        new_guests = [
-            guest
-            for guest in self.running.guests
-            if not (guest.folder / _IDENTITY_APPLIED).exists()
-        ]
+        new_guests = [guest for guest in guests if not (guest.folder / _IDENTITY_APPLIED).exists()]
         for guest in powered_off:
             self._ask_supervisor("begin" if guest in new_guests else "on", guest.name)
-        started = [
-            guest for guest in self.running.guests if guest in powered_off or guest in new_guests
-        ]
+        started = [guest for guest in guests if guest in powered_off or guest in new_guests]
         if started:
             self._run_for_each("booting", started, self.await_boot, progress)
             self._run_for_each("becoming the nodes", new_guests, self._apply_identity, progress)
@@ -292,8 +284,7 @@ class Lab:
                 time.sleep(0.05)
             supervisor_process.kill()
         for guest in self.running.guests:
-            leftover_qemu = running.read_process_file(guest.folder / supervisor.PROCESS_FILE)
-            if leftover_qemu is not None:
+            if leftover_qemu := self.process(guest.name):
                 leftover_qemu.kill()
         shutil.rmtree(self.running.sockets, ignore_errors=True)
         shutil.rmtree(self.folder, ignore_errors=True)
@@ -312,14 +303,11 @@ class Lab:
 
     def pull(self, name: str, card: str) -> None:
         """Pull the cable of a NIC; it stays pulled when the guest is powered on again."""
-        self._set_link(name, card, up=False)
+        set_cable(self.running.guest(name), card, up=False)
 
     def plug(self, name: str, card: str) -> None:
         """Plug the cable of a NIC back in."""
-        self._set_link(name, card, up=True)
-
-    def _set_link(self, name: str, nic: str, *, up: bool) -> None:
-        set_cable(self.running.guest(name), nic, up=up)
+        set_cable(self.running.guest(name), card, up=True)
 
     def freeze(self, name: str) -> None:
         """Stop a guest's processors: its power is on, but it does nothing."""
@@ -363,9 +351,7 @@ class Lab:
 
     def process(self, name: str) -> Process | None:
         """Return the process of a guest's QEMU, if it runs."""
-        file = self.running.guest(name).folder / supervisor.PROCESS_FILE
-        process = running.read_process_file(file)
-        return process if process is not None and process.alive else None
+        return running.live_process(self.running.guest(name).folder / supervisor.PROCESS_FILE)
 
     # --- ssh, and requests to the supervisor -------------------------------------------------
 

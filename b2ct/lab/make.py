@@ -92,23 +92,22 @@ def create_lab(
     """Create a lab's disks, keys and inventory in a new folder; return its description.
 
     ``saved`` maps a guest's name to the saved VM from which it resumes. Other guests boot.
-    ``token`` is the password of the lab's virtual power switch, and ``wires`` are the lab's private
-    networks.
+    ``wires`` are the lab's private networks.
     """
     folder.parent.mkdir(parents=True, exist_ok=True)
     needed_bytes = len(plan.guests) * _BYTES_PER_GUEST
     require_free_space(folder.parent, needed_bytes, "XDG_STATE_HOME", "a lab of this size")
     folder.mkdir(mode=0o700)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
     lab_key = new_key(f"b2ct-lab-{plan.name}")
     write_private(folder / inventory.KEY_FILE, lab_key.private)
-    token = secrets.token_urlsafe(24)
-    power_and_ssh_ports = free_ports(len(plan.guests) + 1)
+    power_port, *ssh_ports = free_ports(len(plan.guests) + 1)
+    lab = new_description(plan, site_file, site.site.admins[0].name, accel, power_port)
     wires = tuple(new_wire() for _ in plan.segments)
-    known_hosts = []
     make_disks(folder, plan.disks)
+
+    known_hosts = []
     guests = []
-    for guest, ssh_port in zip(plan.guests, power_and_ssh_ports[1:], strict=True):
+    for guest, port in zip(plan.guests, ssh_ports, strict=True):
         host_key = new_key(guest.node.fqdn)
         known_hosts.append(f"{guest.name} {host_key.public}")
         identity_data = identity(
@@ -116,66 +115,63 @@ def create_lab(
             guest,
             lab_key=lab_key.public,
             host_key=host_key,
-            power_port=power_and_ssh_ports[0],
-            token=token,
+            power_port=power_port,
+            token=lab.token,
         )
-        guests.append(
-            _create_guest(
-                guest,
-                image=image,
-                lab_dir=folder,
-                sockets=sockets,
-                ssh_port=ssh_port,
-                accel=accel,
-                wires=wires,
-                saved=saved.get(guest.name),
-            )
-        )
+        saved_vm = saved.get(guest.name)
+        guests.append(_create_guest(lab, folder, guest, image, wires, port=port, saved=saved_vm))
         write_private(guests[-1].folder / IDENTITY_FILE, json.dumps(identity_data))
     (folder / inventory.KNOWN_HOSTS).write_text("".join(known_hosts))
-    description = LabDescription(
+
+    lab = dataclasses.replace(lab, guests=tuple(guests))
+    running.write_description(folder, lab)
+    inventory.write_inventory(folder, lab)
+    return lab
+
+
+def new_description(
+    plan: LabPlan, site_file: Path, user: str, accel: str, power_port: int
+) -> LabDescription:
+    """Return the description of a lab without its guests; create its folder for sockets."""
+    return LabDescription(
         name=plan.name,
         site_file=site_file.absolute(),
-        user=site.site.admins[0].name,
+        user=user,
         accel=accel,
-        sockets=sockets,
-        power_port=power_and_ssh_ports[0],
-        token=token,
+        sockets=Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir())),
+        power_port=power_port,
+        token=secrets.token_urlsafe(24),
         segments=plan.segments,
-        guests=tuple(guests),
+        guests=(),
         self_test_s=plan.self_test_s,
     )
-    running.write_description(folder, description)
-    inventory.write_inventory(folder, description)
-    return description
 
 
 def _create_guest(
-    guest: Guest,
-    *,
-    image: GuestImage,
+    lab: LabDescription,
     lab_dir: Path,
-    sockets: Path,
-    ssh_port: int,
-    accel: str,
+    guest: Guest,
+    image: GuestImage,
     wires: tuple[Wire, ...],
+    *,
+    port: int,
     saved: SavedVm | None,
 ) -> RunningGuest:
-    """Create a guest's folder and disks; return its QEMU command line, files and ports."""
+    """Create a guest's folder and disks; return how to run it, with ssh at ``port``."""
     folder = lab_dir / guest.name
     folder.mkdir(mode=0o700)
-    (sockets / guest.name).mkdir(mode=0o700)
+    (lab.sockets / guest.name).mkdir(mode=0o700)
     resources = GuestResources(
         lab=lab_dir.parent.name,
-        accel=accel,
+        accel=lab.accel,
         kernel=image.kernel,
         initrd=image.initrd,
         root=folder / "root.qcow2",
         own=folder / "own.raw",
         luns=lab_dir / LUNS_FOLDER,
         console_log=folder / "console.log",
-        sockets=sockets / guest.name,
-        ssh_port=ssh_port,
+        sockets=lab.sockets / guest.name,
+        ssh_port=port,
         wires=wires,
     )
     if saved is not None:
@@ -189,7 +185,7 @@ def _create_guest(
         argv=tuple(guest_argv(guest, resources)),
         sockets=resources.sockets,
         folder=folder,
-        ssh_port=ssh_port,
+        ssh_port=port,
         memory_mib=guest.memory_mib,
         resume=saved.state if saved is not None else None,
     )
@@ -203,33 +199,13 @@ def create_golden_lab(
     make_disks(folder, guest.disks)
     generic_guest = dataclasses.replace(guest, node=dataclasses.replace(guest.node, name=name))
     ssh_port, power_port = free_ports(2)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
+    lab = new_description(LabPlan(name, (generic_guest,), ()), folder, "root", accel, power_port)
     last_segment = max((nic.segment for nic in guest.nics), default=0)
     wires = tuple(new_wire() for _ in range(last_segment + 1))
-    description = LabDescription(
-        name=name,
-        site_file=folder,
-        user="root",
-        accel=accel,
-        sockets=sockets,
-        power_port=power_port,
-        token=secrets.token_urlsafe(24),
-        segments=(),
-        guests=(
-            _create_guest(
-                generic_guest,
-                image=image,
-                lab_dir=folder,
-                sockets=sockets,
-                ssh_port=ssh_port,
-                accel=accel,
-                wires=wires,
-                saved=None,
-            ),
-        ),
-    )
-    running.write_description(folder, description)
-    return description
+    created = _create_guest(lab, folder, generic_guest, image, wires, port=ssh_port, saved=None)
+    lab = dataclasses.replace(lab, guests=(created,))
+    running.write_description(folder, lab)
+    return lab
 
 
 def make_disks(folder: Path, disks: Iterable[SharedDisk]) -> None:

@@ -117,15 +117,13 @@ def create(
     if resume:
         for guest in lab_plan.guests:
             saved_vms[guest.name] = golden.ensure_saved_vm(cache, guest_image, guest, accel, say)
-    return Lab(
-        folder,
-        make.create_lab(
-            loaded.site,
-            loaded.path,
-            lab_plan,
-            image=guest_image,
-            folder=folder,
-            accel=accel,
-            saved=saved_vms,
-        ),
+    description = make.create_lab(
+        loaded.site,
+        loaded.path,
+        lab_plan,
+        image=guest_image,
+        folder=folder,
+        accel=accel,
+        saved=saved_vms,
     )
+    return Lab(folder, description)

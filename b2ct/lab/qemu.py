@@ -12,6 +12,8 @@ from b2ct.lab import translate
 from b2ct.lab.plan import HOST_MAC, LOCAL_DISK_SERIAL, Guest
 
 QEMU_PROGRAM: Final = "qemu-system-x86_64"
+#: QEMU without default devices, configuration files or a window.
+BARE_QEMU: Final = (QEMU_PROGRAM, "-nodefaults", "-no-user-config", "-display", "none")
 #: The names of a guest's sockets in the lab's socket folder: monitor, console, virtio-serial.
 QMP = "qmp"
 CONSOLE = "console"
@@ -71,25 +73,10 @@ def kernel_line(accel: str) -> str:
 
 def guest_argv(guest: Guest, resources: GuestResources) -> list[str]:
     """Return the QEMU command line that boots a guest from the lab's image."""
-    args = [QEMU_PROGRAM, "-name", f"b2ct-lab-{resources.lab}-{guest.name}"]
-    args += ["-nodefaults", "-no-user-config", "-display", "none"]
-    args += [
-        "-machine",
-        "q35",
-        "-accel",
-        _ACCEL_OPTIONS[resources.accel],
-        "-cpu",
-        _CPU_BY_ACCEL[resources.accel],
-    ]
-    args += ["-smp", str(guest.cpus), "-m", str(guest.memory_mib)]
+    args = _common_argv(guest, resources)
     args += ["-uuid", _FIRMWARE_UUID]
     args += ["-kernel", str(resources.kernel), "-initrd", str(resources.initrd)]
     args += ["-append", kernel_line(resources.accel)]
-    args += [*_chardev_options(resources.sockets, QMP), "-mon", f"chardev={QMP},mode=control"]
-    args += _chardev_options(
-        resources.sockets, CONSOLE, f",logfile={resources.console_log},logappend=on"
-    )
-    args += ["-serial", f"chardev:{CONSOLE}"]
     args += [*_chardev_options(resources.sockets, PORT), "-device", "virtio-serial-pci"]
     args += ["-device", f"virtserialport,chardev={PORT},name=b2ct.lab"]
     args += ["-device", "virtio-rng-pci"]
@@ -141,20 +128,8 @@ def server_argv(guest: Guest, resources: ServerResources) -> list[str]:
 
     Unlike a guest of :func:`guest_argv`, it has only the NICs of the site, and none to the host.
     """
-    args = [QEMU_PROGRAM, "-name", f"b2ct-lab-{resources.lab}-{guest.name}"]
-    args += ["-nodefaults", "-no-user-config", "-display", "none", "-device", "VGA"]
-    args += [
-        "-machine",
-        "q35",
-        "-accel",
-        _ACCEL_OPTIONS[resources.accel],
-        "-cpu",
-        _CPU_BY_ACCEL[resources.accel],
-    ]
-    args += ["-smp", str(guest.cpus), "-m", str(guest.memory_mib), "-device", "virtio-rng-pci"]
-    args += [*_chardev_options(resources.sockets, QMP), "-mon", f"chardev={QMP},mode=control"]
-    log = f",logfile={resources.console_log},logappend=on"
-    args += [*_chardev_options(resources.sockets, CONSOLE, log), "-serial", f"chardev:{CONSOLE}"]
+    args = _common_argv(guest, resources)
+    args += ["-device", "VGA", "-device", "virtio-rng-pci"]
     if resources.efi_variables:
         flash = "if=pflash,format=raw,unit="
         args += ["-drive", f"{flash}0,readonly=on,file={OVMF_CODE}"]
@@ -170,6 +145,18 @@ def server_argv(guest: Guest, resources: ServerResources) -> list[str]:
     args += ["-global", "virtio-net-device.speed=1000", "-global", "virtio-net-device.duplex=full"]
     for nic in guest.nics:
         args += _nic_options(nic.name, nic.mac, resources.networks[nic.name])
+    return args
+
+
+def _common_argv(guest: Guest, resources: GuestResources | ServerResources) -> list[str]:
+    """Return QEMU's command line for a VM's processors, memory, monitor and serial console."""
+    accel = resources.accel
+    args = [*BARE_QEMU, "-name", f"b2ct-lab-{resources.lab}-{guest.name}"]
+    args += ["-machine", "q35", "-accel", _ACCEL_OPTIONS[accel], "-cpu", _CPU_BY_ACCEL[accel]]
+    args += ["-smp", str(guest.cpus), "-m", str(guest.memory_mib)]
+    args += [*_chardev_options(resources.sockets, QMP), "-mon", f"chardev={QMP},mode=control"]
+    log = f",logfile={resources.console_log},logappend=on"
+    args += [*_chardev_options(resources.sockets, CONSOLE, log), "-serial", f"chardev:{CONSOLE}"]
     return args
 
 
@@ -189,11 +176,7 @@ class Cable:
 
     def end(self, *, at_server: bool) -> str:
         """Return the QEMU netdev for the server's or the gateway's end of the cable."""
-        server_socket = self.server
-        gateway_socket = self.gateway
-        local, remote = (
-            (server_socket, gateway_socket) if at_server else (gateway_socket, server_socket)
-        )
+        local, remote = (self.server, self.gateway) if at_server else (self.gateway, self.server)
         return f"dgram,local.type=unix,local.path={local},remote.type=unix,remote.path={remote}"
 
 
@@ -234,7 +217,7 @@ def gateway_argv(
         f",hostfwd=tcp:127.0.0.1:{port}-{address}:22" for address, port in ports.items()
     )
     args += [str(end) for cable in (inner, outer) for end in (cable.server, cable.gateway)]
-    args += [QEMU_PROGRAM, "-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"]
+    args += [*BARE_QEMU, "-machine", "none"]
     hub_netdevs = [(0, cable.end(at_server=False)) for cable in (*cables, inner)]
     hub_netdevs += [(1, outer.end(at_server=False)), (1, user_netdev)]
     for index, (hub, netdev) in enumerate(hub_netdevs):

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from b2ct.errors import B2ctError
 from b2ct.system.process import Process
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import write_atomically
 from iso_builder.formats import refuse_newer
 
 RUNNING_FILE: Final = "lab.json"
@@ -68,8 +68,7 @@ class LabDescription:
 def write_description(folder: Path, running: LabDescription) -> None:
     """Write the description of a lab, readable by its owner only."""
     text = json.dumps(dataclasses.asdict(running), indent=1, default=str)
-    with atomic_output(folder / RUNNING_FILE, mode=0o600) as temp_file:
-        temp_file.write_text(text + "\n", encoding="utf-8")
+    write_atomically(folder / RUNNING_FILE, text + "\n", mode=0o600)
 
 
 def read_description(folder: Path) -> LabDescription | None:
@@ -102,13 +101,13 @@ def _guest_from_json(data: dict[str, Any]) -> RunningGuest:
 
 def write_process_file(file: Path, process: Process) -> None:
     """Record a process in a JSON file, so that later commands can find it."""
-    with atomic_output(file, mode=0o600) as temp_file:
-        temp_file.write_text(json.dumps(dataclasses.asdict(process)) + "\n", encoding="utf-8")
+    write_atomically(file, json.dumps(dataclasses.asdict(process)) + "\n", mode=0o600)
 
 
-def read_process_file(file: Path) -> Process | None:
-    """Return the process recorded in a file, or None. The process may have ended."""
+def live_process(file: Path) -> Process | None:
+    """Return the process recorded in a file, or None if there is none or it has ended."""
     try:
-        return Process(**json.loads(file.read_text(encoding="utf-8")))
+        process = Process(**json.loads(file.read_text(encoding="utf-8")))
     except (OSError, ValueError, TypeError):
         return None
+    return process if process.alive else None

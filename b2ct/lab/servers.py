@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import secrets
 import shutil
-import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 from typing import Final
@@ -45,7 +44,6 @@ from b2ct.model.nodes.storage import SELECTORS
 from b2ct.render.debian.storage import needed_mib
 from b2ct.render.parts import OVERHEAD_MIB, member_mib, volumes_mib
 from b2ct.system.ssh_keys import new_key, write_private
-from b2ct.system.workstation import socket_parent_dir
 from iso_builder.progress import Progress
 
 #: The releases that can be rehearsed: those with system images.
@@ -292,14 +290,15 @@ def _create_server_files(
     ``addresses``. Other NICs use multicast networks. Nothing is started.
     """
     make.make_disks(folder, lab_plan.disks)
-    sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-", dir=socket_parent_dir()))
+    power_port, *ports = make.free_ports(len(lab_plan.guests) + 1)
+    lab = make.new_description(lab_plan, site_file, site.site.admins[0].name, accel, power_port)
+    sockets = lab.sockets
     netdevs = [multicast_netdev(make.new_wire()) for _ in lab_plan.segments]
     service_network = site.service_network_of(addresses)
     gateway_segment = next(
         i for i, names in enumerate(lab_plan.segments) if service_network in names
     )
     cables: list[Cable] = []
-    power_port, *ports = make.free_ports(len(lab_plan.guests) + 1)
     guests = []
     for guest, port in zip(lab_plan.guests, ports, strict=True):
         guest_dir = folder / guest.name
@@ -344,20 +343,8 @@ def _create_server_files(
         )
     forwards = {str(addresses[guest.name]): guest.ssh_port for guest in guests}
     gateway_addresses = _gateway_addresses(site, addresses)
-    return LabDescription(
-        name=lab_plan.name,
-        site_file=site_file.absolute(),
-        user=site.site.admins[0].name,
-        accel=accel,
-        sockets=sockets,
-        power_port=power_port,
-        token=secrets.token_urlsafe(24),
-        segments=lab_plan.segments,
-        guests=tuple(guests),
-        self_test_s=lab_plan.self_test_s,
-        gateway=tuple(_gateway_command(gateway_addresses, forwards, cables, sockets)),
-        host=gateway_addresses[1],
-    )
+    gateway = _gateway_command(gateway_addresses, forwards, cables, sockets)
+    return replace(lab, guests=tuple(guests), gateway=tuple(gateway), host=gateway_addresses[1])
 
 
 def _gateway_command(
@@ -392,13 +379,8 @@ def _gateway_addresses(site: Site, addresses: Mapping[str, Address]) -> tuple[st
         for address in held_addresses(site)
         if address.version == version
     ]
-    unused = _unused_addresses(
-        subnet,
-        [
-            *taken_ranges,
-            *((int(vm_range.first), int(vm_range.last)) for vm_range in network.vm_ranges),
-        ],
-    )
+    taken_ranges += [(int(vm_range.first), int(vm_range.last)) for vm_range in network.vm_ranges]
+    unused = _unused_addresses(subnet, taken_ranges)
     dns = next((server for server in site.site.dns.servers if server in subnet), None)
     dns = dns or next(unused)
     # QEMU's network has two addresses, for the host and for the name server. Both work as gateway.

@@ -112,10 +112,7 @@ class PowerSwitch:
                 self._self_test_ends.pop(name, None)
                 guest = self._running.guest(name)
                 (guest.folder / PROCESS_FILE).unlink(missing_ok=True)
-                self._log(
-                    f"{name}: ended by itself"
-                    f" ({exit_code}){_qemu_error_suffix(self._running.guest(name))}"
-                )
+                self._log(f"{name}: ended by itself ({exit_code}){_qemu_error_suffix(guest)}")
 
     def resume_after_self_test(self) -> None:
         """Unpause the guests whose simulated firmware self-test has ended."""
