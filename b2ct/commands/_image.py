@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from dataclasses import asdict
 
 import click
 
+from b2ct.commands._options import print_json
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, Kind, Manifest
 from b2ct.image.vulnerabilities import summary
 from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.text.console import ProgressPrinter, human_count, human_size
+from b2ct.text.console import ProgressPrinter, human_count, human_size, say
 
 
 def build_worker_image(
@@ -33,10 +33,9 @@ def build_worker_image(
         image, cvmfs_error = build_worker(site, worker_release, mirror, progress)
     print_images([image], as_json=as_json)
     if cvmfs_error:
-        click.echo(
+        say(
             f"note: the image has no CVMFS client: {cvmfs_error}\n"
-            "  name a mirror under cvmfs.package_repository in site.yml, and build the image again",
-            err=True,
+            "  name a mirror under cvmfs.package_repository in site.yml, and build the image again"
         )
 
 
@@ -47,20 +46,20 @@ def build_rocci_system(site: Site, mirror: str | None, *, as_json: bool) -> None
     with ProgressPrinter(as_json=as_json, unit="%") as progress:
         archive, updates_error = build_rocci(mirror, progress)
     if as_json:
-        click.echo(json.dumps({"file": str(archive)}, indent=2))
+        print_json({"file": str(archive)})
     else:
         click.echo(f"rOCCI-server: {human_size(archive.stat().st_size)}\n  {archive}")
     if updates_error:
-        click.echo(f"note: it lacks Debian 11's last security updates:\n{updates_error}", err=True)
+        say(f"note: it lacks Debian 11's last security updates:\n{updates_error}")
     if not site.rocci.enabled:
-        click.echo("note: site.yml does not enable rocci, so no node will get it", err=True)
+        say("note: site.yml does not enable rocci, so no node will get it")
 
 
 def print_images(images: Sequence[Image], *, as_json: bool) -> None:
     """Print a summary of each image, or the manifests as JSON."""
     if as_json:
         rows = [{"folder": str(image.folder), **asdict(image.manifest)} for image in images]
-        click.echo(json.dumps(rows, indent=2))
+        print_json(rows)
         return
     for image in images:
         manifest = image.manifest

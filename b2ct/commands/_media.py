@@ -12,7 +12,7 @@ from b2ct.commands import _complete
 from b2ct.commands._options import Command, json_option, nodes_argument
 from b2ct.media.request import MediumRequest
 from b2ct.model import Release, ReleaseId, ResolvedNode
-from b2ct.text.console import human_size
+from b2ct.text.console import human_size, say
 
 if TYPE_CHECKING:
     from b2ct.media.make import FinishedMedium
@@ -80,10 +80,9 @@ def print_new_medium(medium: FinishedMedium, *, as_json: bool) -> None:
         ("iso build", "iso") if medium.manifest.kind == "iso" else ("usb image", "img")
     )
     for release, names in _node_names_by_release(medium.selection.left_out).items():
-        click.echo(
+        say(
             f"note: another USB key or ISO is needed for {names} ({release.title}):"
-            f" b2ct {command} SITE --all --release {release.id} -o {release.id}.{suffix}",
-            err=True,
+            f" b2ct {command} SITE --all --release {release.id} -o {release.id}.{suffix}"
         )
 
 

@@ -99,22 +99,17 @@ def _suggest_commands(unknown_name: str, group: str, ctx: click.Context) -> list
     in_group = [command for command in by_synonym if command.rpartition(" ")[0] == group]
     if in_group:
         return in_group
+    subcommands = _subcommand_names(ctx.command, ctx)
+    closest_name = nearest(unknown_name, subcommands, likeness=_MIN_SIMILARITY)
+    similar = [f"{group} {closest_name}".lstrip()] if closest_name else []
     if group:
-        closest_name = nearest(
-            unknown_name, _subcommand_names(ctx.command, ctx), likeness=_MIN_SIMILARITY
-        )
-        return [f"{group} {closest_name}"] if closest_name else []
+        return similar
     nested_matches = [
         command
         for command in _nested_commands(ctx)
         if unknown_name in (command.partition(" ")[2], command.replace(" ", "-"))
     ]
-    closest_name = nearest(
-        unknown_name, _subcommand_names(ctx.command, ctx), likeness=_MIN_SIMILARITY
-    )
-    return list(dict.fromkeys([*by_synonym, *nested_matches])) or (
-        [closest_name] if closest_name else []
-    )
+    return list(dict.fromkeys([*by_synonym, *nested_matches])) or similar
 
 
 def _subcommand_names(command: click.Command | None, ctx: click.Context) -> list[str]:

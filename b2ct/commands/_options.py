@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import json
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -15,29 +16,10 @@ from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
 from b2ct.downloads.route import downloads_for
 from b2ct.load import VaultOptions, load_site
-from b2ct.model.types import parse_size
 from b2ct.system.workstation import neutral_locale
 from iso_builder.atomic import write_atomically
 
 Command = TypeVar("Command", bound=Callable[..., Any])
-
-
-class SizeType(click.ParamType):  # type: ignore[type-arg] # not generic in older click
-    """A number of bytes, written as in site.yml: ``8GB``, ``7.5GiB``."""
-
-    name = "size"
-
-    def convert(
-        self,
-        value: str | int,
-        param: click.Parameter | None,
-        ctx: click.Context | None,
-    ) -> int:
-        """Return the number of bytes."""
-        try:
-            return parse_size(value)
-        except ValueError as error:
-            self.fail(str(error), param, ctx)
 
 
 def site_argument(command: Command) -> Command:
@@ -148,6 +130,11 @@ output_option = click.option(
     type=OutputPath(),
     help="File to write. Default: standard output.",
 )
+
+
+def print_json(data: object) -> None:
+    """Print a report as indented JSON; paths and the like become strings."""
+    click.echo(json.dumps(data, indent=2, default=str))
 
 
 def write_output(file: Path | None, text: str) -> None:

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import json
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
+from typing import TYPE_CHECKING, Final, NoReturn, cast
 
 import click
 
-from b2ct.commands._options import Command
+from b2ct.commands._options import Command, print_json
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -110,11 +109,6 @@ def detect_unreachable_site(*, ask: bool = False) -> SiteUnreachable | None:
     ):
         return detect_unreachable_site(hosts, CONTACT_ERRORS)
     return None
-
-
-def print_json(report: dict[str, Any]) -> None:
-    """Print a report as indented JSON."""
-    click.echo(json.dumps(report, indent=2))
 
 
 def exit_unreachable(unreachable: SiteUnreachable) -> NoReturn:

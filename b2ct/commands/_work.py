@@ -16,6 +16,7 @@ from b2ct.commands._options import (
     dry_run_option,
     ignore_check_option,
     is_off_option,
+    print_json,
     refuse_unknown_checks,
 )
 from b2ct.commands._site import print_report, site_options
@@ -24,7 +25,6 @@ from b2ct.commands._unreachable import (
     detect_unreachable_site,
     exit_if_unreachable,
     exit_unreachable,
-    print_json,
 )
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site

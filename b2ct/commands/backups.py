@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import asdict
 from pathlib import Path
 
 import click
 
-from b2ct.commands._options import json_option, site_argument, vault_options
+from b2ct.commands._options import json_option, print_json, site_argument, vault_options
 from b2ct.load import VaultOptions, read_site
 
 
@@ -33,7 +32,7 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     if as_json:
         json_keys = ("name", "time", "snapshots", "about", "contents", "older", "emptied")
         rows = [{key: asdict(backup)[key] for key in json_keys} for backup in backups]
-        click.echo(json.dumps({"backups": rows}, indent=2))
+        print_json({"backups": rows})
         return
     for backup in backups:
         click.echo(backup)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
@@ -10,7 +9,7 @@ from typing import TypeVar
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import download_site_option, json_option
+from b2ct.commands._options import download_site_option, json_option, print_json
 from b2ct.downloads.catalogue import (
     Entry,
     FileEntry,
@@ -30,22 +29,10 @@ _T = TypeVar("_T")
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
 
-def _normalising_callback(normalise: Callable[[str], str]) -> Callable[..., str | None]:
-    """Return a click callback that validates and normalises an option's value."""
-
-    def callback(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
-        try:
-            return None if value is None else normalise(value)
-        except ValueError as error:
-            raise click.BadParameter(str(error)) from error
-
-    return callback
-
-
 _sha256_option = click.option(
     "--sha256",
     metavar="HEX",
-    callback=_normalising_callback(normalise_sha256),
+    type=normalise_sha256,
     help="SHA256 of the file, from a source that you trust. Replaces the distribution's checksum"
     " list.",
 )
@@ -57,13 +44,13 @@ _key_option = click.option(
 _fingerprint_option = click.option(
     "--fingerprint",
     metavar="HEX",
-    callback=_normalising_callback(normalise_fingerprint),
+    type=normalise_fingerprint,
     help="Full fingerprint of the distribution's key, if b2ct's catalogue has none.",
 )
 _mirror_option = click.option(
     "--mirror",
     metavar="URL",
-    callback=_normalising_callback(check_address),
+    type=check_address,
     help="Download the file, checksums and signature from this directory URL (for -netboot: from"
     " this Debian archive). http:// is safe, because the signature and SHA256 are verified.",
 )
@@ -103,7 +90,7 @@ def list_command(as_json: bool) -> None:
     """
     media = listing(load_catalogue(), Store())
     if as_json:
-        click.echo(json.dumps([_listing_as_json(medium) for medium in media], indent=2))
+        print_json([_listing_as_json(medium) for medium in media])
         return
     rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_table_row(medium) for medium in media)]
     click.echo("\n".join(aligned(rows)))
@@ -241,7 +228,7 @@ def add_command(
     with ProgressPrinter(as_json=as_json) as progress:
         record = add_file(file, entry, overrides, Store(), Client(), copy=copy, progress=progress)
     if as_json:
-        click.echo(json.dumps(_record_as_json(record), indent=2))
+        print_json(_record_as_json(record))
     else:
         _print_record(record, "verified")
         if entry and not sha256 and record.vendor_name != entry.file and "*" not in entry.file:
@@ -326,7 +313,7 @@ def _process_each(
             if error.hint:
                 click.echo(f"  hint: {error.hint}", err=True)
     if as_json:
-        click.echo(json.dumps([_record_as_json(record) for record in records], indent=2))
+        print_json([_record_as_json(record) for record in records])
     if errors:
         raise B2ctError(f"{len(errors)} of {len(items)} base media failed")
 

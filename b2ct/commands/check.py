@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable
-from dataclasses import astuple, dataclass, field
+from dataclasses import asdict, astuple, dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -137,18 +137,6 @@ def _check_own_checks(folder: Path) -> list[Note]:
 def _findings_as_json(findings: _Findings) -> dict[str, Any]:
     return {
         "site": findings.loaded.site.site.name if findings.loaded else None,
-        "problems": _problems_as_json(findings.problems),
-        "notes": _problems_as_json(findings.notes),
+        "problems": [asdict(problem) for problem in sorted(findings.problems)],
+        "notes": [asdict(note) for note in sorted(findings.notes)],
     }
-
-
-def _problems_as_json(problems: Iterable[Problem]) -> list[dict[str, Any]]:
-    return [
-        {
-            "file": problem.file,
-            "line": problem.line,
-            "message": problem.message,
-            "hint": problem.hint,
-        }
-        for problem in sorted(problems)
-    ]

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._options import consent_option
+from b2ct.commands._options import consent_option, print_json
 from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_hypervisor_option, site_options
-from b2ct.commands._unreachable import exit_if_unreachable, fail_stage_if_unreachable, print_json
+from b2ct.commands._unreachable import exit_if_unreachable, fail_stage_if_unreachable
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import difflib
-import json
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -13,7 +12,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands import _discover_prompts as prompts
-from b2ct.commands._options import json_option, site_argument
+from b2ct.commands._options import json_option, print_json, site_argument
 from b2ct.errors import B2ctError, Note, ProblemsError
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
@@ -23,32 +22,22 @@ if TYPE_CHECKING:
     from b2ct.discover import Finding, ServerList, ServerRecord
 
 
-def _parse_node_option(
-    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
-) -> Mapping[int, str]:
-    """Parse values such as ``7=node3`` into a mapping of server numbers to node names."""
-    node_names = {}
-    for value in values:
-        server_number, _, name = value.partition("=")
-        if not server_number.isdecimal() or not name:
-            raise click.BadParameter(f"{value!r} is not valid; write number and name: 7=node3")
-        node_names[int(server_number)] = name
-    return node_names
+def _number_and_node(value: str) -> tuple[int, str]:
+    """Parse a value such as ``7=node3`` into a server's number and a node's name."""
+    server_number, _, name = value.partition("=")
+    if not server_number.isdecimal() or not name:
+        raise ValueError(f"{value!r} is not valid; write number and name: 7=node3")
+    return int(server_number), name
 
 
-def _parse_bmc_option(
-    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
-) -> Mapping[int, str]:
-    """Parse values such as ``7=10.30.0.23`` into a mapping of server numbers to BMC hosts."""
+def _number_and_bmc(value: str) -> tuple[int, str]:
+    """Parse a value such as ``7=10.30.0.23`` into a server's number and its BMC's host."""
     from b2ct.discover.fencing import bmc_host
 
-    bmc_addresses = {}
-    for value in values:
-        server_number, _, address = value.partition("=")
-        if not server_number.isdecimal() or not bmc_host(address):
-            raise click.BadParameter(f"{value!r} is not valid; write number and BMC: 7=10.30.0.23")
-        bmc_addresses[int(server_number)] = bmc_host(address)
-    return bmc_addresses
+    server_number, _, address = value.partition("=")
+    if not server_number.isdecimal() or not bmc_host(address):
+        raise ValueError(f"{value!r} is not valid; write number and BMC: 7=10.30.0.23")
+    return int(server_number), bmc_host(address)
 
 
 def _parse_column_option(
@@ -68,30 +57,21 @@ def _parse_column_option(
     return columns
 
 
-def _parse_disk_option(
-    _ctx: click.Context, _param: click.Parameter, value: str | None
-) -> str | None:
-    try:
-        return check_disk(value) if value is not None else None
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
-
-
 @click.command()
 @click.argument("source", type=click.Path(path_type=Path), metavar="KEY|FOLDER|LIST")
 @site_argument
 @click.option(
     "--node",
-    "nodes",
-    callback=_parse_node_option,
+    "node_values",
+    type=_number_and_node,
     multiple=True,
     metavar="NUMBER=NAME",
     help="Assign a server to a node. Repeatable.",
 )
 @click.option(
     "--board",
-    "bmcs",
-    callback=_parse_bmc_option,
+    "bmc_values",
+    type=_number_and_bmc,
     multiple=True,
     metavar="NUMBER=ADDRESS",
     help="Address or DNS name of a server's BMC, if its record or list has none. Repeatable.",
@@ -105,7 +85,7 @@ def _parse_disk_option(
 @click.option(
     "--disk",
     metavar="TEXT",
-    callback=_parse_disk_option,
+    type=check_disk,
     help="Type and size of the install disk, such as 'ssd 480GB'. Default: as on the copied node.",
 )
 @click.option(
@@ -125,8 +105,8 @@ def command(
     source: Path,
     site: Path,
     *,
-    nodes: Mapping[int, str],
-    bmcs: Mapping[int, str],
+    node_values: tuple[tuple[int, str], ...],
+    bmc_values: tuple[tuple[int, str], ...],
     like: str | None,
     disk: str | None,
     columns: Mapping[str, str],
@@ -173,6 +153,8 @@ def command(
     from b2ct.load.text import decode
     from iso_builder.atomic import write_if_unchanged
 
+    nodes = dict(node_values)
+    bmcs = dict(bmc_values)
     file = site_file(site)
     old_bytes = read_bytes(file)
     old_text = decode(old_bytes, str(file))
@@ -223,7 +205,7 @@ def command(
         bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
         write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:
-        click.echo(json.dumps(discovery.as_json(notes, written=should_write), indent=2))
+        print_json(discovery.as_json(notes, written=should_write))
     elif should_write:
         click.echo("\n".join(next_steps(file, old_site, new_site)))
     elif not dry_run:
@@ -249,9 +231,7 @@ def _override_bmc_addresses(
 ) -> list[ServerRecord]:
     """Return the records with the BMC addresses that the admin gave with ``--board``."""
     server_numbers = [record.number for record in records]
-    if unknown := [
-        str(server_number) for server_number in bmcs if server_number not in server_numbers
-    ]:
+    if unknown := [str(number) for number in bmcs if number not in server_numbers]:
         raise B2ctError(
             f"--board: not among the servers: {', '.join(unknown)}",
             f"servers: {', '.join(map(str, server_numbers))}",

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import click
 
-from b2ct.commands._options import consent_option, nodes_argument
+from b2ct.commands._options import consent_option, nodes_argument, print_json
 from b2ct.commands._site import print_status, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -99,7 +98,7 @@ def test(
             wait_for_transfers(members, fleet(loaded.path, [node], vault, login).targets)
             results.append(fencing.run_fence_test(members, node, progress))
     if as_json:
-        click.echo(json.dumps({"fenced": [result.as_json() for result in results]}, indent=2))
+        print_json({"fenced": [result.as_json() for result in results]})
         return
     for result in results:
         click.echo(result.as_text())

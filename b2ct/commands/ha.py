@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import consent_option
+from b2ct.commands._options import consent_option, print_json
 from b2ct.commands._site import EXIT_PROBLEMS, print_report, print_status, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -158,7 +157,7 @@ def drill(
             if not as_json:
                 click.echo(report.as_text(), nl=False)
     if as_json:
-        click.echo(json.dumps({"drills": [report.as_json() for report in reports]}, indent=2))
+        print_json({"drills": [report.as_json() for report in reports]})
     elif count > 1:
         click.echo(drills.summarize_outages(reports), nl=False)
     if not all(report.good for report in reports):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import getpass
-import json
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -24,6 +23,7 @@ from b2ct.commands._options import (
     json_option,
     node_argument,
     nodes_argument,
+    print_json,
     site_argument,
 )
 from b2ct.commands._site import print_report, site_options
@@ -290,7 +290,7 @@ def publish_command(
             progress=progress,
         )
     if as_json:
-        click.echo(json.dumps({"name": name, "folder": str(target)}, indent=2))
+        print_json({"name": name, "folder": str(target)})
     else:
         click.echo(f"{target}: {name} is published")
 
@@ -477,7 +477,7 @@ def _list_published(source: str, *, as_json: bool) -> None:
     manifests = read_manifests(location, signed_list.files)
     if as_json:
         rows = [{"name": name, **asdict(manifest)} for name, manifest in manifests.items()]
-        click.echo(json.dumps(rows, indent=2))
+        print_json(rows)
         return
     for name, manifest in manifests.items():
         state = f", REVOKED: {manifest.revoked}" if manifest.revoked else ""

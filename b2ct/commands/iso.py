@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import asdict
@@ -12,7 +11,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, print_new_medium
-from b2ct.commands._options import json_option, site_argument, vault_options
+from b2ct.commands._options import json_option, print_json, site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
@@ -134,7 +133,7 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = inspect_iso(iso, full=full, progress=progress)
     if as_json:
-        click.echo(json.dumps(asdict(report), indent=2, default=str))
+        print_json(asdict(report))
     else:
         click.echo("\n".join(_inspection_lines(report)))
     _fail_on_problems(iso, report.problems, "build it again, or download the base again")
@@ -167,7 +166,7 @@ def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = verify_against_base(iso, resolve_base(base, progress).path, progress=progress)
     if as_json:
-        click.echo(json.dumps(asdict(report), indent=2, default=str))
+        print_json(asdict(report))
     else:
         click.echo("\n".join(_comparison_lines(report)))
     _fail_on_problems(iso, report.problems, "it was not built from this base, or it is damaged")

@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import difflib
-import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import click
 
-from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
+from b2ct.commands._options import (
+    json_option,
+    nodes_argument,
+    print_json,
+    site_argument,
+    vault_options,
+)
 from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.model import ResolvedNode, Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import unsupported_by_preseed
-from b2ct.text.console import ProgressPrinter, human_count
+from b2ct.text.console import ProgressPrinter, human_count, say
 from iso_builder.atomic import write_atomically
 
 EXIT_DIFFERS = 1
@@ -127,9 +132,7 @@ def command(
     if old is not None:
         _print_diffs(rendered_files, old)
     elif as_json:
-        click.echo(
-            json.dumps([_file_as_json(rendered, loaded) for rendered in rendered_files], indent=2)
-        )
+        print_json([_file_as_json(rendered, loaded) for rendered in rendered_files])
     elif output is None and len(rendered_files) == 1:
         click.echo(rendered_files[0].text, nl=False)
     else:
@@ -141,16 +144,14 @@ def command(
 def _note_image_only_features(nodes: Sequence[ResolvedNode]) -> None:
     """Print a note about nodes whose disk settings only a system image install supports."""
     if nodes_with_kept_volumes := [node.name for node in nodes if node.kept_by_image]:
-        click.echo(
+        say(
             f"note: {', '.join(nodes_with_kept_volumes)}: these files also erase the volumes with"
-            " keep: true; a USB key from b2ct usb image --from image keeps them",
-            err=True,
+            " keep: true; a USB key from b2ct usb image --from image keeps them"
         )
     if unsupported_storage := unsupported_by_preseed(nodes):
-        click.echo(
+        say(
             f"note: with these preseeds Debian's installer stops, because of {unsupported_storage};"
-            " a USB key from b2ct usb image --from image installs these nodes",
-            err=True,
+            " a USB key from b2ct usb image --from image installs these nodes"
         )
 
 
@@ -241,4 +242,4 @@ def _note_stale_files(rendered_files: Sequence[Rendered], folder: Path) -> None:
     )
     if stale_files:
         file_names = ", ".join(stale_files)
-        click.echo(f"note: {folder} also has files of an earlier run: {file_names}", err=True)
+        say(f"note: {folder} also has files of an earlier run: {file_names}")

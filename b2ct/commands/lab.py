@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._options import json_option, node_argument, site_argument
+from b2ct.commands._options import json_option, node_argument, print_json, site_argument
 from b2ct.text.console import ProgressPrinter, aligned, human_time
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ def up_command(site: Path, *, resume: bool, as_json: bool) -> None:
             "inventory": str(result.inventory),
             "seconds": round(result.seconds, 1),
         }
-        click.echo(json.dumps(data, indent=2))
+        print_json(data)
         return
     duration = human_time(result.seconds)
     summary = (
@@ -119,22 +119,15 @@ def status_command(site: Path, *, as_json: bool) -> None:
 
     report = status(_find_lab(site))
     if as_json:
-        click.echo(json.dumps(dataclasses.asdict(report), indent=2, default=str))
+        print_json(dataclasses.asdict(report))
     else:
         click.echo(
             f"{report.lab}: {'running' if report.running else 'not running'}, {report.accel}"
         )
         rows = [("NODE", "POWER", "SSH", "CPU s", "MiB")]
-        rows += [
-            (
-                node.name,
-                node.power,
-                f"127.0.0.1:{node.ssh_port}",
-                f"{node.cpu_s:.0f}",
-                str(node.memory_mib),
-            )
-            for node in report.nodes
-        ]
+        for node in report.nodes:
+            ssh = f"127.0.0.1:{node.ssh_port}"
+            rows.append((node.name, node.power, ssh, f"{node.cpu_s:.0f}", str(node.memory_mib)))
         click.echo("\n".join(aligned(rows)))
         click.echo(f"Inventory: {report.inventory}")
     if not report.all_on:

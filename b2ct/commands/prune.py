@@ -18,7 +18,7 @@ from b2ct.errors import B2ctError
 from b2ct.leftovers import report
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Fleet, Login, select_hosts
-from b2ct.text.console import human_count
+from b2ct.text.console import human_count, say
 from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ def _report_unreachable(hosts: RemoteHosts, names: Collection[str]) -> None:
     for name, answer in hosts.run_each(dict.fromkeys(sorted(names), "true")).items():
         if answer.error:
             error = unreachable_error(hosts, name, answer.error)
-            click.echo(f"{error.message}; {error.hint}", err=True)
+            say(f"{error.message}; {error.hint}")
 
 
 def _removable_leftovers(
@@ -153,9 +153,7 @@ def _removable_leftovers(
         # Only a note, not an error: after an interruption, the same command must work again.
         if leftover_id not in leftover_ids:
             hint = did_you_mean(leftover_id, leftover_ids)
-            click.echo(
-                f"note: {leftover_id} is not a leftover{f'; {hint}' if hint else ''}", err=True
-            )
+            say(f"note: {leftover_id} is not a leftover{f'; {hint}' if hint else ''}")
     unblocked = (leftover for leftover in search_result.leftovers if not leftover.blocked)
     return [
         leftover for leftover in unblocked if not leftover.data or leftover.ident in data_to_delete
@@ -185,12 +183,12 @@ def _remove_leftovers(
     """
     errors = {}
     for position, leftover in enumerate(to_remove, 1):
-        click.echo(f"[{position}/{len(to_remove)}] removing {leftover.ident}", err=True)
+        say(f"[{position}/{len(to_remove)}] removing {leftover.ident}")
         try:
             search_result.leftovers[leftover].remove(hosts, fleet, leftover)
         except B2ctError as error:
             errors[leftover] = error.message
-            click.echo(f"  FAILED  {error.message}", err=True)
+            say(f"  FAILED  {error.message}")
     return errors
 
 
@@ -216,9 +214,7 @@ def _print_summary(
         verb = "Would remove" if dry_run else "Removed"
         click.echo(f"{verb} {human_count(len(removed), 'leftover')}; {len(remaining)} left.")
     if search_result.unknown:
-        nodes = short_list(
-            list(dict.fromkeys(unsearched.node for unsearched in search_result.unknown))
-        )
-        click.echo(f"The leftovers of {nodes} are unknown.")
+        nodes = dict.fromkeys(unsearched.node for unsearched in search_result.unknown)
+        click.echo(f"The leftovers of {short_list(list(nodes))} are unknown.")
     elif not removed and not remaining:
         click.echo("There are no leftovers.")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shlex
 import sys
 import time
@@ -14,6 +13,7 @@ import click
 from b2ct.commands._options import (
     json_option,
     nodes_argument,
+    print_json,
     site_argument,
     sudo_option,
     sudo_password,
@@ -117,7 +117,7 @@ def command(
     if as_json:
         rows = [{"step": label, "seconds": round(seconds, 1)} for label, seconds in durations]
         result = {"steps": rows, "failed": failed_step or None, "inventory": inventory_dir}
-        click.echo(json.dumps(result, indent=2))
+        print_json(result)
     else:
         click.echo(
             table(("step", "time"), [(label, human_time(seconds)) for label, seconds in durations])

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._options import SizeType, consent_option, nodes_argument
+from b2ct.commands._options import consent_option, nodes_argument
 from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site import print_report, site_options
 from b2ct.commands._unreachable import detect_unreachable_site, exit_unreachable
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
+from b2ct.model.types import parse_size
 from b2ct.remote.fleet import Login, fleet
 from b2ct.text.console import ProgressPrinter
 from iso_builder.atomic import atomic_output
@@ -30,7 +31,8 @@ from iso_builder.atomic import atomic_output
 )
 @click.option(
     "--max-size",
-    type=SizeType(),
+    type=parse_size,
+    metavar="SIZE",
     default="10MB",
     show_default=True,
     help="Size limit of the archive. The longest files are cut to their ends.",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Iterator
 from dataclasses import asdict
@@ -13,10 +12,10 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, print_new_medium
 from b2ct.commands._options import (
-    SizeType,
     consent_option,
     dry_run_option,
     json_option,
+    print_json,
     site_argument,
     vault_options,
 )
@@ -26,6 +25,7 @@ from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.manifest import expected_image, manifest_path
 from b2ct.media.request import MediumRequest
 from b2ct.model import Family
+from b2ct.model.types import parse_size
 from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time, say
 from iso_builder.devices import BlockDevice, Host, list_devices
 from iso_builder.errors import MediaError
@@ -65,7 +65,12 @@ def command() -> None:
     " for Debian, mirror for Enterprise Linux.",
 )
 @click.option("-o", "--output", type=OutputPath(), required=True, help="The image to write.")
-@click.option("--size", type=SizeType(), help="Size of the image. Default: as small as possible.")
+@click.option(
+    "--size",
+    type=parse_size,
+    metavar="SIZE",
+    help="Size of the image. Default: as small as possible.",
+)
 @vault_options
 def image_command(
     site: Path,
@@ -141,7 +146,7 @@ def image_command(
             )
     print_new_medium(new_medium, as_json=as_json)
     for reason in missing_key_notes:
-        click.echo(f"note: {reason}", err=True)
+        say(f"note: {reason}")
     if not as_json:
         click.echo(f"  next: b2ct usb list; b2ct usb write {output} /dev/disk/by-id/usb-…")
 
@@ -162,7 +167,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
     """
     report = inspect_key(image)
     if as_json:
-        click.echo(json.dumps(asdict(report), indent=2, default=str))
+        print_json(asdict(report))
     else:
         click.echo("\n".join(_inspection_lines(report)))
     if report.problems:
@@ -186,7 +191,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
         device for device in list_devices(_device_host(ctx)) if everything or device.bus == "usb"
     ]
     if as_json:
-        click.echo(json.dumps([_device_as_json(device) for device in devices], indent=2))
+        print_json([_device_as_json(device) for device in devices])
         return
     if not devices:
         click.echo("no USB key is plugged in")
@@ -258,7 +263,7 @@ def write_command(
         )
     if as_json:
         report = _result_as_json(result) | {"image_checked": expected is not None}
-        click.echo(json.dumps(report, indent=2))
+        print_json(report)
     elif dry_run:
         click.echo(f"dry run: {image} would be written to {describe(result.device)}")
     else:
@@ -330,14 +335,11 @@ def _confirm_usb_key(usb_key: BlockDevice, consent: str | None) -> bool:
             f"add --consent with its model and serial number, as b2ct usb list shows them"
             f" ({describe(usb_key)})",
         )
-    click.echo(f"All data on this USB key will be lost:\n  {describe(usb_key)}", err=True)
+    say(f"All data on this USB key will be lost:\n  {describe(usb_key)}")
     if usb_key.partitions:
-        click.echo(f"  partitions on it: {', '.join(usb_key.partitions)}", err=True)
+        say(f"  partitions on it: {', '.join(usb_key.partitions)}")
     if server_count := _count_recorded_servers(usb_key.path):
-        click.echo(
-            f"  servers recorded on it: {server_count} (b2ct discover adds them to site.yml)",
-            err=True,
-        )
+        say(f"  servers recorded on it: {server_count} (b2ct discover adds them to site.yml)")
     answer = click.prompt(f'Type its model and serial number, "{usb_key.phrase}"', err=True)
     return answer.split() == usb_key.phrase.split()
 

@@ -7,11 +7,12 @@ from pathlib import Path
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._options import SizeType, consent_option
+from b2ct.commands._options import consent_option
 from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
+from b2ct.model.types import parse_size
 from b2ct.remote.fleet import Login
 from b2ct.text.console import ProgressPrinter
 
@@ -121,7 +122,12 @@ _copy_timeout_option = timeout_option(
 @click.option(
     "--cpu-model", metavar="NAME", default="", help="A libvirt CPU model. Default: the host's."
 )
-@click.option("--memory", type=SizeType(), help="Memory size. Default: as in the OVA, or 4GiB.")
+@click.option(
+    "--memory",
+    type=parse_size,
+    metavar="SIZE",
+    help="Memory size. Default: as in the OVA, or 4GiB.",
+)
 @click.option(
     "--uefi/--bios",
     default=None,
