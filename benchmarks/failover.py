@@ -38,7 +38,7 @@ _KILL = "kill"
 
 def disruption_of(pair: LabPair, kind: str) -> Disruption:
     """Return the function that takes down the active node."""
-    return pair.kill_active if kind == _KILL else drills.disruption_of(drills.DrillKind(kind))
+    return pair.kill_active if kind == _KILL else drills.DISRUPTIONS[kind]
 
 
 def measure(pair: LabPair, kinds: Sequence[str], count: int) -> dict[str, list[DrillReport]]:
@@ -107,7 +107,7 @@ def main() -> None:
     parser.add_argument(
         "--kind",
         nargs="+",
-        choices=[_KILL, *drills.DrillKind],
+        choices=[_KILL, *drills.DISRUPTIONS],
         default=[_KILL, "switch"],
         metavar="KIND",
     )

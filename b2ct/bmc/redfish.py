@@ -6,7 +6,6 @@ import contextlib
 import hashlib
 import logging
 import re
-import socket
 import ssl
 import time
 from collections.abc import Iterator
@@ -409,23 +408,16 @@ def _connection_error(bmc: ResolvedBmc, error: Exception) -> B2ctError:
     This connects once more, without verification, to tell an unreachable BMC from an untrusted
     certificate. For the latter, the hint shows the certificate's fingerprint.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
     url = urlsplit(bmc.url)
+    address = (url.hostname or "", url.port or 443)
     try:
-        with (
-            socket.create_connection(
-                (url.hostname, url.port or 443), CONNECT_TIMEOUT_S
-            ) as tcp_socket,
-            context.wrap_socket(tcp_socket, server_hostname=url.hostname) as tls_socket,
-        ):
-            fingerprint = hashlib.sha256(tls_socket.getpeercert(binary_form=True) or b"").digest()
+        certificate = ssl.get_server_certificate(address, timeout=CONNECT_TIMEOUT_S)
     except OSError as cause:
         return B2ctError(
             f"the BMC {bmc.url} does not answer: {cause.strerror or cause}",
             "check board.url, and that this workstation reaches the BMC network",
         )
+    fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate)).digest()
     if bmc.fingerprint not in (None, fingerprint.hex()):
         reason = "it is not the one of board.fingerprint"
     elif match := re.search(r"certificate verify failed: ([^(]+)|hostname .*? match", str(error)):

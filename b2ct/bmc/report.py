@@ -48,11 +48,8 @@ class ProgressView:
             if self._as_json:
                 say(json.dumps({"event": "step", "node": name, "step": step, "read": bytes_read}))
             else:
-                amount = (
-                    f", {human_size(bytes_read)} read"
-                    if bytes_read and not installation.result
-                    else ""
-                )
+                shows_amount = bytes_read and not installation.result
+                amount = f", {human_size(bytes_read)} read" if shows_amount else ""
                 say(f"{human_time(elapsed):>7}  {name}: {step}{amount}")
 
 
@@ -141,10 +138,8 @@ class InstallOutcome:
                     f"  accept it: ssh-keygen -R {address}; ssh {address} hostname",
                 ]
             else:
-                lines.append(
-                    f"{name}: {installation.result}"
-                    + (f": {installation.reason}" if installation.reason else "")
-                )
+                reason = f": {installation.reason}" if installation.reason else ""
+                lines.append(f"{name}: {installation.result}{reason}")
                 lines.append(
                     "  its power was switched: it may be off, or partly installed"
                     if installation.power_switched

@@ -57,15 +57,7 @@ def _edits_on_frontend(nodes: DeployedNodes, name: str) -> Iterator[Edit]:
 
     variables = nodes.targets[name].variables
     frontend = Frontend.of(name, variables)
-    command = [
-        "python3",
-        "-c",
-        pools_script(),
-        frontend.endpoint,
-        frontend.auth_file,
-        frontend.ca_file,
-    ]
-    result = nodes.hosts.run(name, shlex.join(command))
+    result = nodes.hosts.run(name, frontend.command(pools_script()))
     if result.code:
         raise B2ctError(printable(result.reason.rpartition("\n")[2]))
     pools = Pools(parse_pools(result.text))

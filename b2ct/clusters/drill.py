@@ -7,9 +7,8 @@ import re
 import secrets
 import statistics
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
 from typing import Any, Final
 
 from b2ct.clusters.pair import query_pair_status
@@ -55,14 +54,6 @@ _PACEMAKER_PHASES: Final = (
 
 #: A function that takes the active node down; it gets the pair, the active node and the standby.
 Disruption = Callable[[PairNodes, str, str], None]
-
-
-class DrillKind(StrEnum):
-    """What happens to the active node."""
-
-    SWITCH = "switch"  #: a planned switchover, without a failure
-    POWER = "power"  #: its power is cut, through its own fence agents
-    CRASH = "crash"  #: its kernel stops at once
 
 
 @dataclass(frozen=True)
@@ -123,24 +114,14 @@ class DrillReport:
         return "\n".join(lines) + "\n"
 
 
-def summarize_outages(reports: Iterable[DrillReport]) -> str:
+def summarize_outages(reports: Sequence[DrillReport]) -> str:
     """Return a line with the shortest, median and longest outage of several drills."""
-    all_reports = list(reports)
-    outages = sorted(report.outage for report in all_reports)
-    lost_count = sum(len(report.lost) for report in all_reports)
+    outages = sorted(report.outage for report in reports)
+    lost_count = sum(len(report.lost) for report in reports)
     return (
         f"{len(outages)} drills: outage from {outages[0]:.1f} s to {outages[-1]:.1f} s, median"
         f" {statistics.median(outages):.1f} s; {lost_count} acknowledged records lost\n"
     )
-
-
-def disruption_of(kind: DrillKind) -> Disruption:
-    """Return the function that takes the active node down in a kind of drill."""
-    return {
-        DrillKind.SWITCH: hand_over,
-        DrillKind.POWER: _cut_power,
-        DrillKind.CRASH: _crash_kernel,
-    }[kind]
 
 
 def _cut_power(nodes: PairNodes, active: str, standby: str) -> None:
@@ -160,6 +141,14 @@ def _crash_kernel(nodes: PairNodes, active: str, _standby: str) -> None:
     nodes.run(active, "echo 1 > /proc/sys/kernel/sysrq; echo c > /proc/sysrq-trigger", timeout_s=3)
 
 
+#: For each kind of drill, what happens to the active node. A switch is planned, and no failure.
+DISRUPTIONS: Final[Mapping[str, Disruption]] = {
+    "switch": hand_over,
+    "power": _cut_power,
+    "crash": _crash_kernel,
+}
+
+
 def run_drill(
     nodes: PairNodes,
     kind: str,
@@ -174,7 +163,7 @@ def run_drill(
     longest gap between them is the outage, and the new active node must have all that were
     acknowledged.
 
-    :param disrupt: takes the active node down; see :func:`disruption_of`.
+    :param disrupt: takes the active node down; see :data:`DISRUPTIONS`.
 
     :raises B2ctError: the pair is not ready, or the services did not come back.
     """

@@ -138,11 +138,9 @@ def query_fence_status(
     :raises B2ctError: no member sees the cluster.
     """
     queried_member, state = members.cluster()
-    devices = [
-        (device, name)
-        for name in names or members.names
-        for device in members.site.resolved[name].fence
-    ]
+    devices = []
+    for name in names or members.names:
+        devices += [(device, name) for device in members.site.resolved[name].fence]
     device_statuses = []
     for index, (device, name) in enumerate(devices):
         progress("querying the devices", index, len(devices))

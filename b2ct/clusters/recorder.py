@@ -172,33 +172,28 @@ def _writer_command(
     mount = next(iter(nodes.mounts.values()))
     address = str(nodes.pair.address.ip)
     port = _vip_ssh_port(nodes)
-    options = [
-        *("-o", "ControlMaster=no", "-o", "ControlPath=none"),
-        # These come first: they override the options for a node's own address and host key.
-        *(
-            "-o",
-            f"HostName={address}",
-            "-o",
-            f"Port={port}",
-            "-o",
-            f"HostKeyAlias={_HOST_KEY_ALIAS}",
-        ),
-        *(
-            "-o",
-            "StrictHostKeyChecking=yes",
-            "-o",
-            f"UserKnownHostsFile={_write_known_hosts(nodes)}",
-        ),
-        *("-o", f"ServerAliveInterval={_KEEPALIVE_S}", "-o", "ServerAliveCountMax=2"),
-        # No timeout: the relay waits until a node has the VIP.
-        *("-o", "ConnectTimeout=0"),
-    ]
     relay_args = ["-c", _RELAY_PROGRAM, address, str(port), str(_IDLE_TIMEOUT_S), _CONNECTED_MARKER]
     if _ssh_answers(address, port):
         proxy = [sys.executable, *relay_args]
     else:
         proxy = _jump_command(node_connection, nodes.sockets, shlex.join(["python3", *relay_args]))
-    options += ["-o", f"ProxyCommand={shlex.join(proxy)}".replace("%", "%%")]
+    # These override the options for a node's own address and host key.
+    settings = {
+        "ControlMaster": "no",
+        "ControlPath": "none",
+        "HostName": address,
+        "Port": port,
+        "HostKeyAlias": _HOST_KEY_ALIAS,
+        "StrictHostKeyChecking": "yes",
+        "UserKnownHostsFile": _write_known_hosts(nodes),
+        "ServerAliveInterval": _KEEPALIVE_S,
+        "ServerAliveCountMax": 2,
+        "ConnectTimeout": 0,  # the relay waits until a node has the VIP
+        "ProxyCommand": shlex.join(proxy).replace("%", "%%"),
+    }
+    options = []
+    for name, value in settings.items():
+        options += ["-o", f"{name}={value}"]
     vip_connection = dataclasses.replace(
         node_connection, address=address, port=port, options=(*options, *node_connection.options)
     )

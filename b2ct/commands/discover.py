@@ -191,9 +191,7 @@ def command(
     if not as_json:
         click.echo("\n".join(discovery.lines(notes)))
     if dry_run and not as_json:
-        old_and_new_lines = old_text.splitlines(keepends=True), new_text.splitlines(keepends=True)
-        diff = difflib.unified_diff(*old_and_new_lines, str(file), str(file))
-        click.echo("\n" + "".join(diff), nl=False)
+        _print_diff(old_text, new_text, file)
     new_site = _validate_edited_site(new_text, file)
     records_by_node = {plan.node_name(finding): finding.record for finding in findings}
     for note in fencing_notes(old_site, new_site, records_by_node, str(file)):
@@ -210,6 +208,12 @@ def command(
         click.echo("\n".join(next_steps(file, old_site, new_site)))
     elif not dry_run:
         click.echo(f"\n{file} stays as it is.")
+
+
+def _print_diff(old_text: str, new_text: str, file: Path) -> None:
+    old_lines = old_text.splitlines(keepends=True)
+    diff = difflib.unified_diff(old_lines, new_text.splitlines(keepends=True), str(file), str(file))
+    click.echo("\n" + "".join(diff), nl=False)
 
 
 def _read_servers(

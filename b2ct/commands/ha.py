@@ -147,7 +147,7 @@ def drill(
         ProgressPrinter(as_json=as_json, unit="s") as progress,
         locked(loaded, vault, login, command="ha drill"),
     ):
-        disrupt = drills.disruption_of(drills.DrillKind(kind))
+        disrupt = drills.DISRUPTIONS[kind]
         targets = fleet(loaded.path, nodes.names, vault, login).targets
         for _ in range(count):
             active, _standby = refuse_unless_ready(pair.query_pair_status(nodes), None)

@@ -236,13 +236,9 @@ class Lab:
         identity["seed"] = secrets.token_hex(64)
         identity["clock"] = time.time()
         request = {"do": "become", "identity": identity}
+        deadline = self.deadline(guest, _REQUEST_TIMEOUT_S)
         activity = f"{guest.name} becomes a node of the lab"
-        send_request(
-            guest.sockets / PORT,
-            request,
-            self.deadline(guest, _REQUEST_TIMEOUT_S),
-            activity=activity,
-        )
+        send_request(guest.sockets / PORT, request, deadline, activity=activity)
         (guest.folder / _IDENTITY_APPLIED).touch()
 
     def _restart_journal(self, guest: RunningGuest) -> None:

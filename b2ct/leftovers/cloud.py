@@ -70,11 +70,8 @@ def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
         if current.detail != leftover.detail:
             raise B2ctError(f"{label} has changed since it was shown", "run this again")
         calls = json.dumps([(step.method, step.arguments) for step in orphan.steps])
-        result = hosts.run(
-            target.name,
-            _script_command(target, _REMOVE_SCRIPT, calls),
-            timeout_s=DELETION_TIMEOUT_S + 60,
-        )
+        command = Frontend.of(target.name, target.variables).command(_REMOVE_SCRIPT, calls)
+        result = hosts.run(target.name, command, timeout_s=DELETION_TIMEOUT_S + 60)
         if result.code != 0:
             raise B2ctError(f"{label} was not removed: {_last_line(result.reason)}")
 
@@ -86,13 +83,6 @@ def _may_be_active_frontend(target: Target) -> bool:
     """
     keys = ("opennebula_objects_whole_site", "opennebula_objects_here")
     return all(target.variables.get(key) for key in keys)
-
-
-def _script_command(target: Target, program: str, *extra_args: str) -> str:
-    """Return the shell command that runs a Python script with a front-end's API settings."""
-    frontend = Frontend.of(target.name, target.variables)
-    arguments = (frontend.endpoint, frontend.auth_file, frontend.ca_file, *extra_args)
-    return shlex.join(("python3", "-c", program, *arguments))
 
 
 def _last_line(text: str) -> str:
@@ -111,11 +101,11 @@ def _query_frontend(
     """
     from b2ct.shared.opennebula import lost
 
-    auth_file = Frontend.of(target.name, target.variables).auth_file
-    script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # OpenNebula is not installed yet
+    frontend = Frontend.of(target.name, target.variables)
+    script = [f"test -e {shlex.quote(frontend.auth_file)} || exit 0"]  # no OpenNebula yet
     if address := target.variables["opennebula_objects_failover_address"]:
         script.append(f"{vip_query_command(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
-    result = hosts.run(target.name, "\n".join([*script, _script_command(target, pools_script())]))
+    result = hosts.run(target.name, "\n".join([*script, frontend.command(pools_script())]))
     if result.code != 0:
         raise B2ctError(_last_line(result.reason))
     if result.text in ("", _STANDBY):

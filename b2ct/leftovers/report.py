@@ -29,11 +29,8 @@ def format_report(
     With neither, return "". ``advice`` adds which commands deal with the leftovers.
     """
     listed = list(leftovers)
-    lines = (
-        ["No longer in site.yml:", *(f"  {format_leftover(leftover)}" for leftover in listed)]
-        if listed
-        else []
-    )
+    lines = ["No longer in site.yml:"] if listed else []
+    lines += [f"  {format_leftover(leftover)}" for leftover in listed]
     if advice and any(leftover.access for leftover in listed):
         lines.append("b2ct deploy withdraws what is marked [access].")
     if advice and any(not leftover.access and not leftover.blocked for leftover in listed):

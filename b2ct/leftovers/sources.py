@@ -92,12 +92,9 @@ def find(hosts: RemoteHosts, fleet: Fleet) -> SearchResult:
     """
     with ThreadPoolExecutor() as pool:
         findings_by_source = list(pool.map(lambda source: list(source.find(hosts, fleet)), SOURCES))
-    pairs = [
-        (finding, source)
-        for source, findings in zip(SOURCES, findings_by_source, strict=True)
-        for finding in findings
-    ]
-    return SearchResult(
-        {finding: source for finding, source in pairs if isinstance(finding, Leftover)},
-        tuple(dict.fromkeys(finding for finding, _ in pairs if isinstance(finding, Unknown))),
-    )
+    leftovers: dict[Leftover, LeftoverSource] = {}
+    unknown: list[Unknown] = []
+    for source, findings in zip(SOURCES, findings_by_source, strict=True):
+        leftovers |= {finding: source for finding in findings if isinstance(finding, Leftover)}
+        unknown += [finding for finding in findings if isinstance(finding, Unknown)]
+    return SearchResult(leftovers, tuple(dict.fromkeys(unknown)))

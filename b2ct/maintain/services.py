@@ -56,11 +56,8 @@ def start_opennebula(
             with running.oned() as oned:
                 oned.call("one.system.version")
         except RefusedError as error:
-            return (
-                []
-                if any(_adopt_credentials(running, login) for login in logins)
-                else [error.message]
-            )
+            if not any(_adopt_credentials(running, login) for login in logins):
+                return [error.message]
         except B2ctError as error:
             return [error.message]
         return []

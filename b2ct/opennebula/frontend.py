@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -37,6 +38,15 @@ class Frontend:
         ca_file = variables["opennebula_objects_ca_file"]
         folder = variables.get("opennebula_objects_copy_folder", cls.copy_folder)
         return cls(name, endpoint, auth_file, ca_file or "", folder)
+
+    @property
+    def oned_arguments(self) -> tuple[str, str, str]:
+        """The first arguments of each node program that calls oned."""
+        return self.endpoint, self.auth_file, self.ca_file
+
+    def command(self, source: str, *arguments: str) -> str:
+        """Return the shell command that runs such a program, given as Python source."""
+        return shlex.join(["python3", "-c", source, *self.oned_arguments, *arguments])
 
 
 def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:

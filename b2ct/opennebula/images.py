@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Callable
 from typing import Final
 
@@ -36,16 +35,8 @@ def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, .
     }
     if not not_downloaded:
         return ()
-    imported_names = in_cloud()
-    return tuple(
-        sorted(
-            {
-                catalogue_id
-                for name, catalogue_id in not_downloaded.items()
-                if name not in imported_names
-            }
-        )
-    )
+    not_imported = not_downloaded.keys() - in_cloud()
+    return tuple(sorted({not_downloaded[name] for name in not_imported}))
 
 
 def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> set[str]:
@@ -53,15 +44,8 @@ def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> se
     owners = {name: image.owner or "" for name, image in loaded.site.opennebula.images.items()}
     try:
         with open_cloud(loaded, vault, login) as (hosts, frontend):
-            argv = [
-                "python3",
-                "-c",
-                IMAGE_NAMES_SCRIPT,
-                frontend.endpoint,
-                frontend.auth_file,
-                frontend.ca_file,
-            ]
-            result = hosts.run(frontend.name, shlex.join([*argv, json.dumps(owners)]))
+            command = frontend.command(IMAGE_NAMES_SCRIPT, json.dumps(owners))
+            result = hosts.run(frontend.name, command)
     except B2ctError:
         return set()
     return set() if result.code else set(json.loads(result.text))

@@ -117,8 +117,6 @@ def open_oned(hosts: RemoteHosts, frontend: Frontend) -> Iterator[Oned]:
     The relay adds oneadmin's credentials, so they never leave the front-end.
     """
     backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _RESPONSE_TIMEOUT_S)
-    relay = LineProgram(
-        backend, _RELAY_SCRIPT, frontend.endpoint, frontend.auth_file, frontend.ca_file
-    )
+    relay = LineProgram(backend, _RELAY_SCRIPT, *frontend.oned_arguments)
     with contextlib.closing(relay):
         yield Oned(frontend.name, relay, lambda: run_on_reachable(hosts, frontend.name, "true"))

@@ -65,7 +65,7 @@ def _ignored_transfers(target: Target) -> list[str]:
 def _list_transfers(hosts: RemoteHosts, frontend: Frontend) -> dict[str, str]:
     """Run the ``transfers`` script on the front-end, and return oned's running transfers."""
     program = packing.script("transfers")
-    argv = ["python3", "-Ic", program, frontend.endpoint, frontend.auth_file, frontend.ca_file]
+    argv = ["python3", "-Ic", program, *frontend.oned_arguments]
     result = hosts.run(frontend.name, shlex.join(argv), timeout_s=_RESPONSE_TIMEOUT_S)
     if result.code != 0:
         reason = result.reason.rpartition("\n")[2]

@@ -99,7 +99,7 @@ def test_planned_switchover_and_switch_back_lose_no_write(pair: LabPair) -> None
     """A drill writes through the VIP during the switch; "one" is from an earlier test."""
     for target in ("control2", "control1"):
         report = drills.run_drill(
-            pair.nodes, "switch", drills.disruption_of(drills.DrillKind.SWITCH), _ignore_progress
+            pair.nodes, "switch", drills.DISRUPTIONS["switch"], _ignore_progress
         )
         print(report.as_text())
         assert report.good, report

@@ -166,15 +166,13 @@ def test_second_run_changes_nothing_with_or_without_check_mode(pair: LabPair) ->
 
 def test_a_planned_switch_and_back_keeps_every_commit(pair: LabPair, tmp_path: Path) -> None:
     for first_row, target in ((1000, "control2"), (2000, "control1")):
-        drill_under_load(
-            pair, "switch", drills.disruption_of(drills.DrillKind.SWITCH), first_row, tmp_path
-        )
+        drill_under_load(pair, "switch", drills.DISRUPTIONS["switch"], first_row, tmp_path)
         assert pair.active() == target
 
 
 def test_killing_or_crashing_the_active_node_loses_no_commit(pair: LabPair, tmp_path: Path) -> None:
     drill_under_load(pair, "kill -9", pair.kill_active, 3000, tmp_path)
-    drill_under_load(pair, "crash", drills.disruption_of(drills.DrillKind.CRASH), 4000, tmp_path)
+    drill_under_load(pair, "crash", drills.DISRUPTIONS["crash"], 4000, tmp_path)
 
 
 def test_database_dump_is_restored_on_the_active_node(pair: LabPair) -> None:

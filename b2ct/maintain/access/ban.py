@@ -6,10 +6,11 @@ the user (UserPool::authenticate_server), as the web interfaces and OneGate do.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import secrets
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 from functools import partial
 
@@ -231,7 +232,8 @@ def _apply_ban(
         users = read_accounts(oned)
         for name in names:
             if name in users and users[name].state == "enabled":
-                _try_call(oned.call, "one.user.enable", users[name].number, False)
+                with contextlib.suppress(B2ctError):
+                    oned.call("one.user.enable", users[name].number, False)
         for name in names:
             try:
                 user_id = users[name].number if name in users else _create_ldap_account(oned, name)
@@ -251,15 +253,6 @@ def _create_ldap_account(oned: Oned, name: str) -> int:
     """Create an account for an LDAP user who has never logged in; return its ID."""
     # oned 6.10 requires a password, which the LDAP driver never uses.
     return int(oned.call("one.user.allocate", name, secrets.token_hex(16), "ldap", []))
-
-
-def _try_call(function: Callable[..., object], *arguments: object) -> str:
-    """Call a function; return its ``B2ctError`` message, or "" if it succeeded."""
-    try:
-        function(*arguments)
-    except B2ctError as error:
-        return error.message
-    return ""
 
 
 def _lift_ban(running: RunningSite, name: str) -> None:
@@ -305,13 +298,15 @@ def _stop_vm(oned: Oned, vm: PlacedVm) -> str:
     try:
         details = vm_model.Vm(oned.info("one.vm.info", vm_id))
     except BadAnswerError:
-        _try_call(oned.call, "one.vm.unlock", vm_id)
-        _try_call(oned.call, "one.vm.action", "hold", vm_id)
-        _try_call(oned.call, "one.vm.action", _POWEROFF_ACTION, vm_id)
+        with contextlib.suppress(B2ctError):
+            oned.call("one.vm.unlock", vm_id)
+        for action in ("hold", _POWEROFF_ACTION):
+            with contextlib.suppress(B2ctError):
+                oned.call("one.vm.action", action, vm_id)
         return "cannot be read, so it may still run, or start again"
     calls: list[tuple[str, str, tuple[object, ...]]] = []
     for schedule in details.element.findall("TEMPLATE/SCHED_ACTION"):
-        action = schedule.findtext("ACTION")
+        action = schedule.findtext("ACTION", "")
         if action in {"resume", "release"}:
             ids = (vm_id, number_of(schedule, "ID"))
             calls.append((f"removing its scheduled {action}", "one.vm.scheddelete", ids))

@@ -7,7 +7,7 @@ continues with the same key, and a deployment sees that it must not choose a key
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -83,10 +83,10 @@ def query_nodes(
     results = running.hosts.run_each(dict.fromkeys(nodes, script))
     for node, result in results.items():
         if result.code != 0:
-            reason = (result.reason.splitlines() or ["the stages of b2ct deploy have not all run"])[
-                -1
-            ]
-            work.obstacles.append(f"{node}{' does not answer' if result.error else ''}: {reason}")
+            lines = result.reason.splitlines() or ["the stages of b2ct deploy have not all run"]
+            work.obstacles.append(
+                f"{node}{' does not answer' if result.error else ''}: {lines[-1]}"
+            )
     return {node: result.text for node, result in results.items() if result.code == 0}
 
 
@@ -296,12 +296,10 @@ def plan_pair_keys(running: RunningSite) -> Work:
     nodes = _require_nodes(running.site.ha_nodes, "failover pair")
     work = Work()
     pair_nodes = running.seen_as(PairNodes)
-    assert isinstance(pair_nodes, PairNodes)
-    plan_engine_key: Callable[[RunningSite, Sequence[str], Work], bool]
-    plan_engine_key = (
-        _plan_corosync_key if pair_nodes.pair.engine is HaEngine.PACEMAKER else _plan_heartbeat_key
-    )
-    is_resumed = plan_engine_key(running, nodes, work)
+    if pair_nodes.pair.engine is HaEngine.PACEMAKER:
+        is_resumed = _plan_corosync_key(running, nodes, work)
+    else:
+        is_resumed = _plan_heartbeat_key(running, nodes, work)
     drbd = _SharedKey(running, nodes, "drbd", "DRBD", 40)
     is_drbd_resumed, _ = drbd.probe(work)
     is_resumed |= is_drbd_resumed

@@ -38,9 +38,7 @@ def _replace_password(running: RunningSite, work: Work) -> None:
     node that cannot take the password only gets a note in ``work``.
     """
     frontend = running.frontend()
-    password_command = shlex.join(
-        ["python3", "-c", _PROGRAM, frontend.endpoint, frontend.auth_file, frontend.ca_file]
-    )
+    password_command = frontend.command(_PROGRAM)
     units = " ".join(service.unit for service in running.site.opennebula.line.services)
     # The units allow three starts a minute; reset-failed clears that count. A restart gives
     # b2ct-guard a new secret; a site deployed by an earlier release has no guard.

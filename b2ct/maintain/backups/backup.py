@@ -49,16 +49,6 @@ from b2ct.model import Role
 from b2ct.model.services.backup import backup_note_command
 from iso_builder.progress import Progress
 
-__all__ = [
-    "BackupMetadata",
-    "BackupPart",
-    "BackupRun",
-    "StoredBackup",
-    "backup",
-    "complete_backups",
-    "parts",
-]
-
 #: How many times the images are read, if files change during the read.
 _IMAGE_ATTEMPTS: Final = 3
 #: These parts work only with the OpenNebula release that wrote them.
@@ -288,11 +278,9 @@ class BackupRun:
         so that pruning keeps it. With ``--consent`` (``may_be_empty``), nothing is checked.
         """
         contents = self._contents[part]
-        full_backup = (
-            None
-            if self.may_be_empty
-            else last_full_backup(self.restic, self.earlier, part, contents)
-        )
+        if self.may_be_empty:
+            return []
+        full_backup = last_full_backup(self.restic, self.earlier, part, contents)
         if not full_backup:
             return []
         self._emptied[part] = full_backup.name
@@ -389,9 +377,6 @@ class BackupRun:
         expected for a ``busy`` part, so the warnings are kept in ``_change_warnings`` instead of
         raised.
         """
-        if part.name in ONED_LISTED_PARTS:
-            yield from self._image_archiver(part).archive(list_part(self.running, part.name))
-            return
         self._change_warnings = ""
         read = from_node if sparse else partial(from_node, sparse=False)
         try:

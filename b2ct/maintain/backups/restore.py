@@ -15,13 +15,14 @@ from b2ct.deploy.session import stages_of
 from b2ct.derived.pair import front_end_pair
 from b2ct.load import load_secrets
 from b2ct.maintain.backups import restore_choice, restore_database, restore_dump, restore_keys
-from b2ct.maintain.backups.backup import complete_backups
 from b2ct.maintain.backups.dumps import require_expendable
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, RestoreOptions
 from b2ct.maintain.backups.restore_files import BackupArchives, run_with_input
 from b2ct.maintain.backups.restore_plan import RestorePlan, parts_in
+from b2ct.maintain.backups.saved import complete_backups
 from b2ct.maintain.backups.stores import SiteStore, site_stores
+from b2ct.maintain.evacuation.drain import await_measurements
 from b2ct.maintain.final_check import final_check, pending_final_check
 from b2ct.maintain.services import (
     STOPPED_FLAG_FILE,
@@ -34,7 +35,7 @@ from b2ct.maintain.switching.power_vms import is_shut_down, reenable_zone
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine, Role
 from b2ct.model.paths import CA_FOLDER, ONEADMIN_HOME, RESTORE_NOTES
-from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
+from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S
 from b2ct.opennebula.vms.state import read_hosts
 from b2ct.remote.liveness import evidence_not_off
 from b2ct.remote.old_marks import is_untracked_restore
@@ -178,13 +179,8 @@ def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> l
 
     The front-ends are configured as standby nodes for this. Return the failures.
     """
-    ansible_args = (
-        "--tags",
-        ",".join(roles),
-        "--extra-vars",
-        '{"opennebula_frontend_active": false}',
-    )
-    return running.play(_STAGE, nodes, *ansible_args)
+    as_standby = '{"opennebula_frontend_active": false}'
+    return running.play(_STAGE, nodes, "--tags", ",".join(roles), "--extra-vars", as_standby)
 
 
 class _RestoreSteps(RestorePlan):
@@ -359,11 +355,9 @@ class _RestoreSteps(RestorePlan):
         The job's list ``living`` has the parts that the nodes still had at the start. A part with a
         ``load`` command, such as a dump, counts as written only once that command starts.
         """
-        excluded_paths = (
-            restore_keys.KEYS[site_store.name].paths
-            if site_store.name in self.rotated_key_parts
-            else ()
-        )
+        excluded_paths: tuple[str, ...] = ()
+        if site_store.name in self.rotated_key_parts:
+            excluded_paths += restore_keys.KEYS[site_store.name].paths
         if self.older and site_store.name == OPENNEBULA:
             excluded_paths += _RELEASE_BOUND_PATHS
         # A part of the first phase is mostly unchanged and not in use, so it counts as replaced
@@ -484,13 +478,8 @@ class _RestoreSteps(RestorePlan):
             saved_findings = self.running.run(
                 control_node, "read the findings", f"cat {FINDINGS_FILE} 2>/dev/null; true"
             )
-            notes[:] = dict.fromkeys(
-                [
-                    *saved_findings.splitlines(),
-                    *notes,
-                    f"{control_node} keeps this in {FINDINGS_FILE}",
-                ]
-            )
+            location = f"{control_node} keeps this in {FINDINGS_FILE}"
+            notes[:] = dict.fromkeys([*saved_findings.splitlines(), *notes, location])
         _remove_survivor_lists(self.running)
 
     def _wait_for_monitoring(self) -> list[str]:
@@ -499,14 +488,7 @@ class _RestoreSteps(RestorePlan):
         Until then, OpenNebula shows the hosts as they were at the time of the backup.
         """
         with self.running.oned() as oned:
-            measurements = MonitoringWatch()
-
-            def unmonitored_hosts() -> list[str]:
-                hosts = [host for host in read_hosts(oned).values() if host.state != "offline"]
-                deployed_hosts = [host for host in hosts if host.name in self._nodes_to_deploy]
-                return [*measurements.missing(oned, deployed_hosts).values()]
-
-            problems = wait_until_ok(unmonitored_hosts, MONITORING_TIMEOUT_S)
+            problems = await_measurements(oned, self._nodes_to_deploy, MONITORING_TIMEOUT_S)
         if not problems:
             return []
         return [*problems, "the restore is complete; the same command only checks the site"]

@@ -9,12 +9,12 @@ from typing import Final
 from b2ct.deploy.installed import version_command
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import restore_keys
-from b2ct.maintain.backups.backup import StoredBackup, complete_backups
 from b2ct.maintain.backups.dumps import expendable_nodes
 from b2ct.maintain.backups.emptied import last_full_backup, part_stats
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.restore_database import unreachable_message
 from b2ct.maintain.backups.restore_files import QUERY_TIMEOUT_S
+from b2ct.maintain.backups.saved import StoredBackup, complete_backups
 from b2ct.maintain.backups.stores import ONED_LISTED_PARTS, SiteStore
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work

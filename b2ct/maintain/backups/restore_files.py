@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.backups.backup import StoredBackup
 from b2ct.maintain.backups.restic import Restic
+from b2ct.maintain.backups.saved import StoredBackup
 from b2ct.maintain.backups.stores import VOLUMES, SiteStore
 from b2ct.maintain.backups.volumes import active_pools, drivers_lock, volumes_command
 from b2ct.maintain.site import RunningSite
@@ -39,6 +39,17 @@ _RESTORED_FILE_LISTS: Final = "/var/lib/b2ct/restored-files"
 #: line.
 _DATA_MARKER: Final = "b2ct: data"
 _MAX_PATHS_SHOWN: Final = 100
+#: The meaning of each list of paths that unpacking may report.
+_FINDINGS: Final = {
+    "replaced": "what was replaced is kept in",
+    "differ": "these files have survived and stay, but differ from the backup's",
+    "blocked": "these were not restored, because a link or a file is in the way",
+    "stale": "these memory images were not restored, because the disks are newer",
+    "busy": "these were not restored, because another host has their thin pool active",
+    "damaged": "these changed while the backup read them, so their contents may be wrong",
+    "special": "these were not restored, because they are pipes or devices",
+    "ownerless": "their owner has no account, so give these a new one or delete them",
+}
 #: Prints the ID, free blocks and block size of each file system at a folder, and the bytes in the
 #: folder.
 _FREE_SPACE_SCRIPT: Final = Path(__file__).with_name("free_space.sh").read_text("utf-8")
@@ -226,27 +237,11 @@ class BackupArchives:
 
     def _note_findings(self, node: str, report: dict[str, Any]) -> None:
         """Add a note for each kind of file that unpacking has replaced, kept or skipped."""
-        stale = report.get("stale", [])
-        busy = report.get("busy", [])
-        damaged = report.get("damaged", [])
-        special = report.get("special", [])
-        ownerless = report.get("ownerless", [])
-        paths_by_finding = {
-            "what was replaced is kept in": sorted({*report["replaced"].values()}),
-            "these files have survived and stay, but differ from the backup's": report["differ"],
-            "these were not restored, because a link or a file is in the way": report["blocked"],
-            "these memory images were not restored, because the disks are newer": stale,
-            "these were not restored, because another host has their thin pool active": busy,
-            "these changed while the backup read them, so their contents may be wrong": damaged,
-            "these were not restored, because they are pipes or devices": special,
-            "their owner has no account, so give these a new one or delete them": ownerless,
-        }
-        for finding, paths in paths_by_finding.items():
-            suffix = (
-                f", and {len(paths) - _MAX_PATHS_SHOWN} more"
-                if len(paths) > _MAX_PATHS_SHOWN
-                else ""
-            )
+        paths_by_key = report | {"replaced": sorted({*report["replaced"].values()})}
+        for key, finding in _FINDINGS.items():
+            paths = paths_by_key.get(key, [])
+            omitted = len(paths) - _MAX_PATHS_SHOWN
+            suffix = f", and {omitted} more" if omitted > 0 else ""
             if paths_text := ", ".join(map(printable, paths[:_MAX_PATHS_SHOWN])):
                 self.notes.append(f"{node}: {finding}: {paths_text}{suffix}")
 

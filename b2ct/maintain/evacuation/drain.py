@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -12,6 +12,7 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, wait_until_ok
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
+from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.vms.drain import (
     VmMigrator,
     disable_hosts,
@@ -23,7 +24,7 @@ from b2ct.opennebula.vms.drain import (
 from b2ct.opennebula.vms.guests import DuplicateVmCheck, list_guests
 from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
 from b2ct.opennebula.vms.placement import Consents, Goal, Move, plan_migrations
-from b2ct.opennebula.vms.state import CloudSnapshot, PlacedVm, read_cloud, read_hosts
+from b2ct.opennebula.vms.state import CloudSnapshot, PlacedVm, hosts_named, read_cloud
 from b2ct.remote import liveness
 from b2ct.remote.record import Job
 from b2ct.text.console import human_count
@@ -160,12 +161,8 @@ def attach_job(running: RunningSite, job: Job, names: Sequence[str], work: Work)
         set(names) & set(entry.facts.get("hosts", "").split())
         for entry in running.record.entries.values()
     ):
-        work.steps.append(
-            Step(
-                "Note that earlier work on these hosts has ended",
-                partial(release_from_jobs, running, names),
-            )
-        )
+        release = partial(release_from_jobs, running, names)
+        work.steps.append(Step("Note that earlier work on these hosts has ended", release))
     work.job = job
     return work
 
@@ -181,11 +178,8 @@ def release_from_jobs(
     for entry in list(running.record.entries.values()):
         job = running.job(entry.command, entry.subject)
         hosts = entry.facts.get("hosts", "").split()
-        if (
-            entry.command in _HOST_COMMANDS
-            and job != keep_job
-            and (released := set(hosts) & set(names))
-        ):
+        released = set(hosts) & set(names)
+        if released and entry.command in _HOST_COMMANDS and job != keep_job:
             if released == set(hosts):
                 job.end()
             else:
@@ -231,26 +225,27 @@ def check_empty(running: RunningSite, names: Sequence[str]) -> list[str]:
 
 def wait_for_monitoring(running: RunningSite, names: Sequence[str], limit_s: float) -> list[str]:
     """Wait until OpenNebula has monitored some hosts again; return a problem for the rest."""
-    measurements = MonitoringWatch()
     with running.oned() as oned:
         resume_monitoring(oned, names)
+        return await_measurements(oned, names, min(limit_s, MONITORING_TIMEOUT_S))
 
-        def unmonitored_hosts() -> list[str]:
-            hosts = [
-                host
-                for host in read_hosts(oned).values()
-                if host.state != "offline" and host.name in names
-            ]
-            return list(measurements.missing(oned, hosts).values())
 
-        return wait_until_ok(unmonitored_hosts, min(limit_s, MONITORING_TIMEOUT_S))
+def await_measurements(oned: Oned, names: Collection[str], limit_s: float) -> list[str]:
+    """Wait for new monitoring data of the named hosts that are not offline; return problems."""
+    measurements = MonitoringWatch()
+
+    def unmonitored_hosts() -> list[str]:
+        hosts = [host for host in hosts_named(oned, names) if host.state != "offline"]
+        return list(measurements.missing(oned, hosts).values())
+
+    return wait_until_ok(unmonitored_hosts, limit_s)
 
 
 def _hosts_in_error(running: RunningSite, names: Sequence[str]) -> list[str]:
     """Return a problem for each of the named hosts that is in OpenNebula's error state."""
     with running.oned() as oned:
-        failing = [host for host in read_hosts(oned).values() if host.state == "error"]
-    return [f"OpenNebula cannot use {host.name}" for host in failing if host.name in names]
+        hosts = hosts_named(oned, names)
+    return [f"OpenNebula cannot use {host.name}" for host in hosts if host.state == "error"]
 
 
 def drain(
@@ -343,4 +338,4 @@ def _move_back_or_note(move_step: Step, work: Work) -> None:
 def is_drained(running: RunningSite, name: str) -> bool:
     """Whether a hypervisor is drained."""
     with running.oned() as oned:
-        return any(host.drained and host.name == name for host in read_hosts(oned).values())
+        return any(host.drained for host in hosts_named(oned, [name]))

@@ -85,9 +85,8 @@ def evacuate(running: RunningSite, building: str, migration: drain.MigrationOpti
             work.steps.insert(0, failover_step)
         else:
             work.steps.append(failover_step)
-            work.continue_on_error = (
-                True  # a VM that stays must not keep the services in the building
-            )
+            # A VM that stays must not keep the services in the building.
+            work.continue_on_error = True
     lost_services = [service for _, service, _ in services_lost_with(site, nodes)]
     nodes_by_service = {
         "OpenNebula's front-end": () if site.ha else site.with_role(Role.CONTROL)[:1],

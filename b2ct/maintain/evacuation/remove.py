@@ -29,7 +29,7 @@ from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
 from b2ct.opennebula.vms.drain import evacuation_goal
 from b2ct.opennebula.vms.guests import LIST_GUESTS
-from b2ct.opennebula.vms.state import read_hosts
+from b2ct.opennebula.vms.state import hosts_named
 from b2ct.remote import liveness
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, parse_sections
@@ -302,9 +302,8 @@ class _NodeRemoval:
 
     def _delete_host(self) -> None:
         with self.running.oned() as oned:
-            for host in read_hosts(oned).values():
-                if host.name == self.name:
-                    oned.call("one.host.delete", host.number)
+            for host in hosts_named(oned, [self.name]):
+                oned.call("one.host.delete", host.number)
 
     def _clean_up_node(self) -> None:
         """Take the node out of its clusters, and remove its services and keys; data stay.

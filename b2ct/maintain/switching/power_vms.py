@@ -19,7 +19,15 @@ from b2ct.opennebula.accounts import is_suspend_forbidden
 from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.opennebula.vms import locks
 from b2ct.opennebula.vms.measured import MONITORING_TIMEOUT_S, MonitoringWatch
-from b2ct.opennebula.vms.state import AT_REST, Host, PlacedVm, VmState, read_hosts, read_vms
+from b2ct.opennebula.vms.state import (
+    AT_REST,
+    Host,
+    PlacedVm,
+    VmState,
+    hosts_named,
+    read_hosts,
+    read_vms,
+)
 from b2ct.text.console import human_count, human_time, say
 
 NOTE_ATTRIBUTE: Final = "B2CT_SHUTDOWN"
@@ -137,11 +145,7 @@ class VmShutdown:
 
         def advance() -> list[str]:
             """Record and stop the VMs that still run; return a line for each that is not off."""
-            (host,) = (
-                candidate
-                for candidate in read_hosts(self.oned).values()
-                if candidate.name == host_name
-            )
+            (host,) = hosts_named(self.oned, [host_name])
             vms = read_vms(self.oned, host.vm_ids & set(vm_ids))
             active_vms = [vm for vm in vms if vm.state in _ACTIVE_STATES]
             guests_to_press: list[str] = []
@@ -259,9 +263,8 @@ class VmShutdown:
 
 def reenable_zone(oned: Oned) -> None:
     """Enable the zone, if a shutdown has disabled it."""
-    if any(shutdown_note(host).action for host in read_hosts(oned).values()) and is_zone_disabled(
-        oned
-    ):
+    was_shut_down = any(shutdown_note(host).action for host in read_hosts(oned).values())
+    if was_shut_down and is_zone_disabled(oned):
         oned.call("one.zone.enable", _ZONE_ID, True)
 
 
@@ -373,13 +376,12 @@ class _VmStartup:
             try:
                 locks.act_despite_lock(self.oned, vm, "resume")
             except RefusedError as error:
-                locked_by_restore = vm.locked and not vm.own_lock
-                lock_message = (
-                    f"a restore has locked it; see its report, then: onevm unlock {vm.number}"
-                )
-                self._resume_errors[vm.number] = (
-                    lock_message if locked_by_restore else error.message
-                )
+                reason = error.message
+                if vm.locked and not vm.own_lock:
+                    reason = (
+                        f"a restore has locked it; see its report, then: onevm unlock {vm.number}"
+                    )
+                self._resume_errors[vm.number] = reason
         elif vm.state is not VmState.BUSY:
             reason = (
                 self._resume_errors.get(vm.number) or vm.error or f"see: onevm show {vm.number}"

@@ -214,15 +214,12 @@ class Upgrade:
         again.
         """
         frontend = self.plan.front
-        result = self.running.hosts.run(
-            frontend, _as_systemd_unit(_frontend_command("migrate")), timeout_s=STEP_TIMEOUT_S
-        )
+        script = _as_systemd_unit(_frontend_command("migrate"))
+        result = self.running.hosts.run(frontend, script, timeout_s=STEP_TIMEOUT_S)
         if result.code == _EXIT_KILLED:
             say("  The migration before was killed. Loading the dump, to begin again.")
             self._load_dump()
-            result = self.running.hosts.run(
-                frontend, _as_systemd_unit(_frontend_command("migrate")), timeout_s=STEP_TIMEOUT_S
-            )
+            result = self.running.hosts.run(frontend, script, timeout_s=STEP_TIMEOUT_S)
         _raise_failures("migrate the database", {frontend: result})
         self._note_fsck_errors(
             self.running.run(frontend, "be asked", f"cat {_MIGRATION_FOLDER}/migrated")

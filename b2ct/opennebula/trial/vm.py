@@ -115,8 +115,8 @@ class _FrontendProgram:
 
     def __init__(self, hosts: RemoteHosts, frontend: Frontend) -> None:
         backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _RESPONSE_TIMEOUT_S)
-        oned_arguments = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
-        self._program = LineProgram(backend, packing.script("trial_frontend"), *oned_arguments)
+        source = packing.script("trial_frontend")
+        self._program = LineProgram(backend, source, *frontend.oned_arguments)
         self._hosts = hosts
         self._name = frontend.name
 

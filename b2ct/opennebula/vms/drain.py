@@ -30,6 +30,7 @@ from b2ct.opennebula.vms.state import (
     Host,
     PlacedVm,
     VmState,
+    hosts_named,
     is_moving,
     read_cloud,
     read_hosts,
@@ -86,13 +87,12 @@ def disable_hosts(oned: Oned, names: Collection[str]) -> None:
     A host's status and VMs are first saved in its drain record, to be restored later. A host that
     is already disabled or offline keeps that status.
     """
-    for host in read_hosts(oned).values():
-        if host.name in names:
-            if not host.drained:
-                former_status = host.state if host.state in _STATUS_CODES else "enabled"
-                _write_drain_record(oned, host, former_status, host.vm_ids)
-            if host.state not in _STATUS_CODES:
-                oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
+    for host in hosts_named(oned, names):
+        if not host.drained:
+            former_status = host.state if host.state in _STATUS_CODES else "enabled"
+            _write_drain_record(oned, host, former_status, host.vm_ids)
+        if host.state not in _STATUS_CODES:
+            oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
 
 
 def resume_monitoring(oned: Oned, names: Collection[str]) -> None:
@@ -101,15 +101,15 @@ def resume_monitoring(oned: Oned, names: Collection[str]) -> None:
     This applies only to hosts that were set offline during the drain, not to those that were
     offline before it.
     """
-    for host in read_hosts(oned).values():
-        if host.name in names and host.awaits_monitoring and host.state == "offline":
+    for host in hosts_named(oned, names):
+        if host.awaits_monitoring and host.state == "offline":
             oned.call("one.host.status", host.number, _STATUS_CODES["disabled"])
 
 
 def restore_host_status(oned: Oned, names: Collection[str]) -> None:
     """Restore the former status of the named drained hosts, and clear their drain record."""
-    for host in read_hosts(oned).values():
-        if host.name in names and host.former_status:
+    for host in hosts_named(oned, names):
+        if host.former_status:
             if host.drained and host.former_status == "enabled":
                 oned.call("one.host.status", host.number, _STATUS_CODES["enabled"])
             _write_drain_record(oned, host, "", ())

@@ -174,6 +174,11 @@ def read_hosts(oned: Oned) -> dict[int, Host]:
     return {host.number: host for host in hosts}
 
 
+def hosts_named(oned: Oned, names: Collection[str]) -> list[Host]:
+    """Return those of the named hosts that OpenNebula has."""
+    return [host for host in read_hosts(oned).values() if host.name in names]
+
+
 def read_vms(oned: Oned, vm_ids: Collection[int]) -> Iterator[PlacedVm]:
     """Yield the VMs with these IDs, except for terminated ones.
 

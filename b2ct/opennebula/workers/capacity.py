@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -32,15 +31,7 @@ def host_sizes(loaded: LoadedSite, vault: VaultOptions, login: Login) -> tuple[H
     """Return each host's capacity, or ``()`` if any is unmonitored or oned is unreachable."""
     try:
         with open_cloud(loaded, vault, login) as (hosts, frontend):
-            argv = [
-                "python3",
-                "-c",
-                HOST_SIZES_SCRIPT,
-                frontend.endpoint,
-                frontend.auth_file,
-                frontend.ca_file,
-            ]
-            result = hosts.run(frontend.name, shlex.join(argv))
+            result = hosts.run(frontend.name, frontend.command(HOST_SIZES_SCRIPT))
     except B2ctError:
         return ()
     if result.code != 0:

@@ -84,7 +84,7 @@ class Handover:
             "site": self.site.site.name,
             "domain": self.site.site.domain,
             "started_by": workers.started_by.value,
-            "release": self._release,
+            "release": self.site.opennebula.version,
             "endpoint": self.access.endpoint,
             "authority": self.access.authority,
             "user": self.name,
@@ -114,8 +114,9 @@ class Handover:
         workers = self.workers
         site_info = self.site.site
         size = workers.size
+        release = self.site.opennebula.version
         login_facts = {
-            "OpenNebula": f"{self.access.endpoint} (XML-RPC, release {self._release})",
+            "OpenNebula": f"{self.access.endpoint} (XML-RPC, release {release})",
             "user": f"{self.name}, of the group {workers.organisation}",
         }
         if self._uses_ec2:
@@ -153,10 +154,6 @@ class Handover:
                 _EC2_INSTRUCTIONS.format(**self._ec2_facts(), **self._ca_trust_snippets()),
             ]
         return "\n".join(lines) + "\n"
-
-    @property
-    def _release(self) -> str:
-        return self.site.opennebula.version
 
     def _ec2_facts(self) -> dict[str, str]:
         """Return the values that an EC2 client needs to start one of these workers."""

@@ -12,6 +12,8 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import backup, restore
+from b2ct.maintain.backups.backup_listing import list_part
+from b2ct.maintain.backups.stores import ONED_LISTED_PARTS
 from b2ct.maintain.site import RunningSite
 from b2ct.shared.node.packing import script
 from iso_builder.progress import silent
@@ -44,10 +46,13 @@ class InMemoryBackup:
     def __init__(self, running):
         """Back up the connected site ``running`` now, keeping each part's tar archive in memory."""
         backup_run = backup.BackupRun(running, self, silent)
-        self.parts = {
-            part.name: b"".join(backup_run._stream_archive(part))
-            for part in backup.parts(running, [])
-        }
+        self.parts = {}
+        for part in backup.parts(running, []):
+            if part.name in ONED_LISTED_PARTS:
+                chunks = backup_run._image_archiver(part).archive(list_part(running, part.name))
+            else:
+                chunks = backup_run._stream_archive(part)
+            self.parts[part.name] = b"".join(chunks)
         self.failing_part = ""
         self.sizes = {}
         self.name = "1"
