@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_names(

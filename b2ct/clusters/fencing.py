@@ -15,7 +15,7 @@ from b2ct.clusters.cluster import ClusterMembers
 from b2ct.errors import B2ctError
 from b2ct.shared.cluster_state import ClusterState
 from b2ct.shared.node.user_text import printable
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from iso_builder.progress import Progress, silent
 
 #: The error for a device that fails without giving a reason.

@@ -10,7 +10,7 @@ from typing import Final
 import click
 
 from b2ct.commands._site_path import INVENTORIES
-from b2ct.text.suggest import nearest
+from b2ct.shared.suggest import nearest
 
 #: Each b2ct command, and its names in other tools. A synonym can have a different meaning in each
 #: command group.

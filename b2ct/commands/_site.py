@@ -22,8 +22,8 @@ from b2ct.declarations.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.console import say
-from b2ct.text.suggest import did_you_mean
 
 EXIT_PROBLEMS = 1
 

@@ -11,8 +11,8 @@ from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.console import ProgressPrinter
-from b2ct.text.suggest import did_you_mean
 
 #: Timeout for each step on the node. A failing disk makes every disk scan slow.
 _STEP_TIMEOUT_S = 600.0

@@ -18,8 +18,8 @@ from b2ct.errors import B2ctError
 from b2ct.leftovers import report
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Fleet, Login, select_hosts
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.console import human_count, say
-from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from b2ct.leftovers.model import Leftover

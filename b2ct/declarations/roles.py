@@ -14,7 +14,7 @@ from pydantic import Field, ValidationError
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.model.types import Model
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: The variables of the inventory that a role may read although no role declares them.
 INVENTORY_VARIABLES: Final = frozenset(

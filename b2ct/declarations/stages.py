@@ -14,7 +14,7 @@ import yaml
 
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: The stage that only checks the nodes.
 PRECHECK: Final = "precheck"

@@ -10,7 +10,7 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.lab.settings import WWID, Lun, Settings
 from b2ct.model import ReleaseId, ResolvedNode, Site, VolumePurpose
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: The release of the guests' image, the only one that b2ct builds.
 RELEASE: Final = ReleaseId.DEBIAN_12

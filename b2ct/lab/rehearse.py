@@ -31,7 +31,8 @@ from b2ct.lab.settings import read_settings
 from b2ct.lab.site import FENCE_AGENT, lab_site
 from b2ct.load import LoadedSite, VaultOptions, load_secrets, read_site
 from b2ct.model import Role
-from b2ct.text.suggest import did_you_mean, quoted
+from b2ct.shared.suggest import did_you_mean
+from b2ct.text.suggest import quoted
 from iso_builder.progress import Progress
 
 #: What the installation prints on the console; see kickstart_templates/partials/image/.

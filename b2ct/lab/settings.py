@@ -18,7 +18,7 @@ from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.model.marks import MEBIBYTES, SECONDS
 from b2ct.model.types import Format, HostName, Model, SectionName, Size, matching
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 SETTINGS_FILE: Final = "lab.yml"
 #: The WWIDs that a disk of QEMU can have: eight bytes, in the notation of udev and multipath.

@@ -22,7 +22,7 @@ from b2ct.load.text import decode
 from b2ct.load.trust import with_ca_certificates
 from b2ct.load.typed import read_document
 from b2ct.model import Site
-from b2ct.text.suggest import nearest
+from b2ct.shared.suggest import nearest
 
 SITE_FILE: Final = "site.yml"
 MAX_BYTES: Final = 32 << 20

@@ -21,7 +21,7 @@ from b2ct.load.vault_passwords import Vault, VaultOptions
 from b2ct.model import Site
 from b2ct.model.service import Secret
 from b2ct.shared import retired
-from b2ct.text.suggest import did_you_mean, nearest
+from b2ct.shared.suggest import did_you_mean, nearest
 
 _GROUP_VARS: Final = "group_vars"
 _HOST_VARS: Final = "host_vars"

@@ -39,7 +39,8 @@ from b2ct.load.vault_text import FORMAT_KEY, redacted_syntax_problem, with_quote
 from b2ct.model import Site
 from b2ct.model.nodes.own_steps import NO_SECRETS_HINT, read_script
 from b2ct.model.nodes.releases import Family
-from b2ct.text.suggest import did_you_mean, edit_distance, nearest, quoted
+from b2ct.shared.suggest import did_you_mean, nearest
+from b2ct.text.suggest import edit_distance, quoted
 
 VAULT_FILE: Final = "vault.yml"
 #: The header of a file that is encrypted as a whole.

@@ -25,9 +25,9 @@ from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, Login, Target, fleet
 from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
 from b2ct.remote.record import Job, Record
+from b2ct.shared.suggest import did_you_mean
 from b2ct.system.process import contained
 from b2ct.text.console import human_time, say
-from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from b2ct.deploy.session import Session

@@ -44,8 +44,8 @@ from b2ct.new.field import (
 )
 from b2ct.new.nics import NIC_FIELDS, Uplink, check_nic, taken_nic_problem, uplink
 from b2ct.new.san import HAS_SAN, SAN_FIELDS, NewSan, new_san
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.decoding import decode_text
-from b2ct.text.suggest import did_you_mean
 
 _MIN_ADDRESSES: Final = 16
 #: The answer for the number of control nodes that makes an HA pair.

@@ -19,8 +19,8 @@ from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import ANSWER_S, RemoteHosts
 from b2ct.shared.node.ownership import Ownership
 from b2ct.shared.node.user_text import number_of, printable, text_of
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.console import human_count, say
-from b2ct.text.suggest import did_you_mean
 
 COMMAND: Final = ("runuser", "-u", "oneadmin", "--", "/var/lib/one/remotes/tm/local/clone.b2ct")
 _EXEC_SCRIPT: Final = "import os, sys; os.chdir('/'); os.execvp(sys.argv[1], sys.argv[1:])"

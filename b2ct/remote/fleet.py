@@ -21,7 +21,7 @@ from b2ct.remote.connection import Connection
 from b2ct.remote.own_collection import own_collection_path
 from b2ct.remote.ssh_settings import SshSettings, build_connection
 from b2ct.remote.variables import HostVariables, expand_variables
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 @dataclass(frozen=True)

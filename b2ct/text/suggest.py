@@ -1,4 +1,4 @@
-"""Hints for misspelt names: "did you mean …?"."""
+"""Recognise misspelt keys, and quote paths for suggested commands."""
 
 from __future__ import annotations
 
@@ -7,9 +7,7 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
-from b2ct.shared.suggest import did_you_mean, nearest, normalise
-
-__all__ = ["did_you_mean", "edit_distance", "misspelt", "nearest", "quoted"]
+from b2ct.shared.suggest import normalise
 
 #: Words that people add to a key without meaning a different key.
 _FILLER_WORDS = frozenset({"id", "name", "number", "list", "address", "default", "public"})
@@ -18,9 +16,9 @@ _FILLER_WORDS = frozenset({"id", "name", "number", "list", "address", "default",
 def misspelt(word: str, known: Iterable[str]) -> str | None:
     """Return the known key of which ``word`` is a typo or a short form, or None.
 
-    This is stricter than :func:`nearest`, because mere similarity is not enough: ``netmask`` does
-    not match ``networks``. A typo is one edit in a word of three to six letters, and up to two in a
-    longer one.
+    This is stricter than ``shared.suggest.nearest``, because mere similarity is not enough:
+    ``netmask`` does not match ``networks``. A typo is one edit in a word of three to six letters,
+    and up to two in a longer one.
     """
     names = list(known)
     normalised = normalise(word[:64])

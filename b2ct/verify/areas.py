@@ -37,7 +37,7 @@ from b2ct.data import SITE_CHECKS as SITE_CHECKS  # noqa: PLC0414 - exported
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.shared import retired
 from b2ct.shared.node.causes import Cause
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _CAUSE_CONSTANTS = ("OUTSIDE", "LIMIT", "NOT_NEEDED", "ROOT_CAUSES")
 _CHECK_LIST_CONSTANTS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS", *_CAUSE_CONSTANTS)

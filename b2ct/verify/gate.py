@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 
 from b2ct.errors import B2ctError
 from b2ct.shared.node.causes import Cause
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from b2ct.verify.areas import Area
 from b2ct.verify.model import CAUSE_TEXT, Check, Outcome
 

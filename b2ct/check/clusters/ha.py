@@ -27,7 +27,7 @@ from b2ct.model import (
 )
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import MARIADB_DATA, ONEADMIN_HOME
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: Consecutive missed heartbeats before a node may count as dead: a busy node sometimes misses one.
 _MIN_MISSED_HEARTBEATS: Final = 5

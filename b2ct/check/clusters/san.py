@@ -15,7 +15,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lun, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.nodes.storage import volume_group_name
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _LVM_GROUP_NAME = re.compile(r"vg-one-[0-9]+")
 #: The journal sizes that gfs2_jadd(8) of gfs2-utils 3 accepts; mkfs.gfs2 would accept smaller ones.

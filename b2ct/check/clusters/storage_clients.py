@@ -18,7 +18,7 @@ from b2ct.derived.datastores import ceph_datastores
 from b2ct.model import Family, Role, Site
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: Directories that must stay local, so that a node can boot and admins and OpenNebula can log in.
 _NODE_LOCAL_DIRS: Final = (

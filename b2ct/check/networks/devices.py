@@ -13,7 +13,7 @@ from b2ct.model import Attachment, BondMode, Site
 from b2ct.model.networks.device_kinds import VirtualDevice, virtual_device
 from b2ct.model.resolved import vlan_name
 from b2ct.shared.network.bonding import option_problems
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _SYNTAX_BY_DEVICE_KIND = {
     VirtualDevice.BOND: "bonds: {{{name}: {{members: [eno1, eno2]}}}}",

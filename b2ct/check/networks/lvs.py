@@ -16,7 +16,7 @@ from b2ct.derived.lvs_resolved import (
 )
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lvs, LvsKind, LvsService, Role
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: For each kind of service: the message and the hint for a server that does not run it.
 _NOT_RUNNING_TEXTS: Final = {

@@ -26,7 +26,7 @@ from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, VLAN, VXLAN
 from b2ct.model.resolved import MAX_INTERFACE_NAME
 from b2ct.shared.network.devices import Interface, Layer
 from b2ct.shared.node.network_drivers import BRIDGING, NAT_BRIDGE
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _SECTION_PATH: Final[YamlPath] = ("opennebula", "virtual_networks")
 #: The sections that determine the hypervisors' network devices.

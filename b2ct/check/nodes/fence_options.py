@@ -18,7 +18,7 @@ from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import FENCE_AGENTS, FenceDevice
 from b2ct.model.nodes.fencing import NODE_PLACEHOLDER
-from b2ct.text.suggest import nearest
+from b2ct.shared.suggest import nearest
 
 #: The options without which an agent cannot log in to its device.
 _LOGIN_OPTIONS: Final = {"ip": "the address of the device", "username": "a user name"}

@@ -10,7 +10,7 @@ from b2ct.check.nodes.fence_packages import lacks_agent
 from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import BMC_AGENTS, FENCE_AGENTS, FenceDevice, Role, Site
-from b2ct.text.suggest import nearest
+from b2ct.shared.suggest import nearest
 
 _SECRET_OPTION = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
 #: Secrets that agents take besides the password; vault_fence_passwords has no place for them.

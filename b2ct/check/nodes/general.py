@@ -9,7 +9,7 @@ from typing import Final
 
 from b2ct.check.report import Report
 from b2ct.model.nodes.public_keys import parse_public_key
-from b2ct.text.suggest import did_you_mean, nearest
+from b2ct.shared.suggest import did_you_mean, nearest
 
 #: Well-known console keymap names, and the X layouts that correspond to them.
 _LAYOUT_BY_KEYMAP: Final = {"uk": "gb", "sv": "se", "jp106": "jp", "dk-latin1": "dk", "en": "us"}

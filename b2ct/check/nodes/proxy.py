@@ -10,7 +10,7 @@ from b2ct.check.report import RELEASE_PATHS, Report, short_list
 from b2ct.derived.sources import PINNED_REPOS, custom_sources, proxy_for
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Role
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _PROXY_PATH: Final[YamlPath] = ("site", "proxy")
 _PACKAGES_PATH: Final[YamlPath] = ("install", "packages")

@@ -9,7 +9,7 @@ from b2ct.check.setups import has_hardware_description
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RELEASES, Family, Release, Role
 from b2ct.model.nodes.install import SelinuxMode
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_legacy_consent(report: Report) -> None:

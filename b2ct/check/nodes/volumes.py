@@ -23,7 +23,7 @@ from b2ct.model import (
     format_size,
 )
 from b2ct.model.nodes.storage import MIN_RAID_MEMBERS
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 MIB: Final = 1 << 20
 GIB: Final = 1 << 30

@@ -26,7 +26,7 @@ from b2ct.model.opennebula.cloud import (
     is_published,
 )
 from b2ct.model.opennebula.lines import is_newer_than_table
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: The clusters of a fresh OpenNebula.
 _BUILT_IN_CLUSTERS = (DEFAULT_CLUSTER,)

@@ -22,7 +22,7 @@ from b2ct.model import Site
 from b2ct.model.clusters.ceph import ACCESS_ATTRIBUTES
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.shared.node.storage_drivers import stays_compressed
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _OPENNEBULA_SECTION: Final = "opennebula"
 _VERSION_PATHS: Final = [(_OPENNEBULA_SECTION, "version")]

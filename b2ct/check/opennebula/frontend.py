@@ -18,7 +18,7 @@ from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import BUILTIN_USERS, DIRECTORY_DRIVERS
 from b2ct.model.opennebula.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _SETTINGS_PATH: Final = ("opennebula", "settings")
 _DOCS_PAGE: Final = "docs/reference/opennebula.md"

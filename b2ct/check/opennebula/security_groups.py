@@ -10,7 +10,7 @@ from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model.opennebula.cloud import FILTERING_DRIVERS, CloudNetwork, SecurityRule
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _OPENNEBULA_SECTION: Final = "opennebula"
 #: The security group of a fresh OpenNebula, which allows everything.

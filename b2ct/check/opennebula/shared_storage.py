@@ -23,7 +23,7 @@ from b2ct.shared.node.storage_drivers import (
     SHARED_FS_DRIVERS,
     SYSTEM_CLEARS_FOLDER,
 )
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _OPENNEBULA_SECTION: Final = "opennebula"
 _STORAGE_PATHS: Final = [(_OPENNEBULA_SECTION,), ("nfs",), ("san",), ("cluster",), ("nodes",)]

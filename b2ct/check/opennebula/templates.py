@@ -11,7 +11,7 @@ from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model.vault_values import vault_variable
-from b2ct.text.suggest import nearest
+from b2ct.shared.suggest import nearest
 
 _IN_MB_HINT: Final = "write it in MB, without a unit"
 #: Attributes that must be numbers, each with the hint for a wrong value.

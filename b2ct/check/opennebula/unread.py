@@ -21,7 +21,8 @@ from b2ct.model import Site
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.opennebula.lines import is_newer_than_table
 from b2ct.model.vault_values import vault_variable
-from b2ct.text.suggest import edit_distance, nearest
+from b2ct.shared.suggest import nearest
+from b2ct.text.suggest import edit_distance
 
 _OPENNEBULA_SECTION: Final = "opennebula"
 _DOCS_PAGE: Final = "docs/reference/opennebula-objects.md, Attributes without effect"

@@ -14,7 +14,7 @@ from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, CloudNetwork, is_published
 from b2ct.model.ports import SLURMD_PORT
 from b2ct.model.services.batch import BATCH_HOMES
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _BATCH_SECTION: Final = "batch"
 _WORKERS_SECTION: Final = "workers"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model.opennebula.cloud import BUILTIN_GROUPS, BUILTIN_USERS, CloudAccount
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def _require_ordinary_user(

@@ -11,7 +11,7 @@ from b2ct.check.report import Report
 from b2ct.derived.batch_resolved import batch_workers
 from b2ct.model import Site
 from b2ct.model.services.clouds import CloudKind, OtherCloud
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _CLOUDS_SECTION: Final = "clouds"
 _CONSENT_SETTING: Final = "operator_can_read_all_jobs_and_homes"

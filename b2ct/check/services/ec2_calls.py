@@ -8,7 +8,7 @@ from typing import Any
 
 from b2ct.check.report import Report
 from b2ct.model.services.clouds import CloudKind
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_endpoints(report: Report) -> None:

@@ -10,7 +10,7 @@ from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.model import Site
 from b2ct.model.ports import GRID_PORT
 from b2ct.model.services.grid import GridAccount
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _DEPENDS_ON: Final = (("workers",), ("batch",), ("grid", "accounts"))
 

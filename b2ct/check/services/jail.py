@@ -14,7 +14,7 @@ from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import VLAN, VXLAN
 from b2ct.shared.node.network_drivers import BRIDGING
 from b2ct.shared.node.programs.jail.script import has_commands
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 _NETWORK_PATHS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))
 _SUPPORTED_DRIVERS: Final = (*BRIDGING, VLAN, VXLAN)

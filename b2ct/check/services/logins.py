@@ -12,7 +12,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role
 from b2ct.model.opennebula.cloud import BUILTIN_GROUPS, BUILTIN_USERS
 from b2ct.model.services.identity import compact_dn
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate

@@ -8,7 +8,7 @@ from b2ct.model import HaService, Role
 from b2ct.model.nodes.risks import Risk
 from b2ct.model.opennebula.cloud import BUILTIN_GROUPS
 from b2ct.shared.node.appliances import FOLDER
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_publisher_groups(report: Report) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from b2ct.check.report import Report
 from b2ct.derived.pair import front_end_pair
 from b2ct.model import Role
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_node(report: Report) -> None:

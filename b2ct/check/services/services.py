@@ -6,7 +6,7 @@ from typing import Final
 
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: The services for which the admin may supply a certificate.
 TLS_SERVICES: Final = ("opennebula", "grid")

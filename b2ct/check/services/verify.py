@@ -10,7 +10,7 @@ from pathlib import Path
 from b2ct.check.named import with_paths
 from b2ct.check.report import Report
 from b2ct.data import BUILTIN_CHECKS, SITE_CHECKS
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def check_accept_entries(report: Report) -> None:

@@ -20,7 +20,7 @@ from b2ct.model.opennebula.cloud import (
 )
 from b2ct.model.services.workers import ORGANISATIONS, StartedBy
 from b2ct.model.vault_values import vault_variable
-from b2ct.text.suggest import did_you_mean, nearest
+from b2ct.shared.suggest import did_you_mean, nearest
 
 _WORKERS_SECTION: Final = "workers"
 _OPENNEBULA_SECTION: Final = "opennebula"

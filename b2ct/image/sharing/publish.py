@@ -35,7 +35,7 @@ from b2ct.image.sharing.marketplace import INDEX_FILE as MARKETPLACE
 from b2ct.image.sharing.marketplace import marketplace
 from b2ct.image.sharing.minisign import public_key, sign, verify
 from b2ct.image.store import DISK_FILE, Image, Manifest, manifest_text
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from iso_builder.atomic import remove_litter, write_atomically
 from iso_builder.progress import Progress, silent
 

@@ -30,8 +30,8 @@ from b2ct.shared.node.lists import short_list
 from b2ct.shared.node.pools import RECORD_TYPE, read_pools
 from b2ct.shared.node.programs.survey import BANS_FILE
 from b2ct.shared.node.user_text import number_of, printable, text_of
+from b2ct.shared.suggest import did_you_mean
 from b2ct.text.console import human_count, say
-from b2ct.text.suggest import did_you_mean
 
 #: The ``STATE`` values of a VM that is about to become pending (include/VirtualMachine.h).
 _STATE_INIT = 0

@@ -16,7 +16,7 @@ from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import unreachable_error
 from b2ct.shared.node.packing import script
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: Long, because listing reads each dump to its end.
 _READ_TIMEOUT_S: Final = 3600.0

@@ -21,7 +21,7 @@ from b2ct.maintain.work import Work
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import line_name, major_minor
 from b2ct.remote.hosts import in_sections, parse_sections
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 DATABASE: Final = "database"
 OPENNEBULA: Final = "opennebula"

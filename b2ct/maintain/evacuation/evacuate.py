@@ -19,7 +19,7 @@ from b2ct.opennebula.vms.drain import evacuation_goal
 from b2ct.opennebula.vms.placement import Consents, Goal
 from b2ct.opennebula.vms.state import AT_REST, CloudSnapshot
 from b2ct.remote import liveness
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from iso_builder.progress import silent
 
 

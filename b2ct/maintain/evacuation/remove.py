@@ -35,7 +35,7 @@ from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, parse_sections
 from b2ct.remote.record import Job
 from b2ct.shared.cluster_state import parse_crm_mon
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from iso_builder.atomic import write_if_unchanged
 
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from b2ct.model.types import Role
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 class ReleaseId(StrEnum):

@@ -7,7 +7,7 @@ from xml.etree.ElementTree import Element
 
 from b2ct.errors import B2ctError
 from b2ct.shared.node.user_text import printable
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 
 def id_of(element: Element) -> int:

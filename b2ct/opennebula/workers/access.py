@@ -20,7 +20,7 @@ from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.liveness import run_on_reachable
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 
 #: Where every node keeps the certificate of the site CA.
 _CA_FILE: Final = f"{TLS_FOLDER}/ca.pem"

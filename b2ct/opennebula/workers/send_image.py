@@ -28,7 +28,7 @@ from b2ct.shared.node.client import OneError, RefusedError
 from b2ct.shared.node.programs.ec2.catalogue import image_id
 from b2ct.shared.node.programs.overflow.opennebula import OpenNebula
 from b2ct.shared.node.user_text import number_of, printable, text_of, write_template
-from b2ct.text.suggest import did_you_mean
+from b2ct.shared.suggest import did_you_mean
 from iso_builder.progress import Progress
 
 _DEFAULT_PORT: Final = 8080
