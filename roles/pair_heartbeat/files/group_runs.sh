@@ -1,4 +1,4 @@
-#!/bin/bash
+#!/usr/bin/env bash
 # Succeed once Heartbeat has started the group. It also settles when it has started nothing, so look for the result.
 # Usage: group_runs.sh VIP FIRST_VOLUME
 case $(cl_status rscstatus) in
