@@ -1,4 +1,4 @@
-"""The steps of a deployment, in order. Each returns a value, and calls no other step."""
+"""The steps of a deployment, in order. They pass values, and none calls an earlier one."""
 
 from __future__ import annotations
 
