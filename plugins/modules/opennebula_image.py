@@ -170,6 +170,8 @@ class Image(Owned):
         """
         if step.method != "one.image.allocate":
             return
+        # oned replies only after the datastore's driver has examined the source.
+        self.client.timeout = max(self.client.timeout, self.params["wait_timeout"])
         # oned monitors each datastore every five minutes.
         deadline = time.monotonic() + min(self.params["wait_timeout"], 330)
         while time.monotonic() < deadline:
