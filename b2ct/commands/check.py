@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable
-from dataclasses import asdict, astuple, dataclass, field
+from dataclasses import astuple, dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -137,6 +137,10 @@ def _check_own_checks(folder: Path) -> list[Note]:
 def _findings_as_json(findings: _Findings) -> dict[str, Any]:
     return {
         "site": findings.loaded.site.site.name if findings.loaded else None,
-        "problems": [asdict(problem) for problem in sorted(findings.problems)],
-        "notes": [asdict(note) for note in sorted(findings.notes)],
+        "problems": [_as_json(problem) for problem in sorted(findings.problems)],
+        "notes": [_as_json(note) for note in sorted(findings.notes)],
     }
+
+
+def _as_json(problem: Problem) -> dict[str, Any]:
+    return {key: getattr(problem, key) for key in ("file", "line", "message", "hint")}

@@ -75,6 +75,8 @@ class TestCheck:
         assert [problem["line"] for problem in report["problems"]] == [6, 56]
         assert report["problems"][0]["hint"] == "write one like Europe/Rome or Etc/UTC"
         assert report["notes"][0]["message"].startswith("does not exist")
+        for finding in (*report["problems"], *report["notes"]):
+            assert list(finding) == ["file", "line", "message", "hint"]
         assert result.stderr == ""
 
     @pytest.mark.parametrize("name", ["unit", "inventories/unit", "inventories/unit/site.yml"])
