@@ -264,7 +264,7 @@ class Lab:
                     return
             if refusal := sudo_refusal(reason):
                 hint = "use -K with b2ct rehearse; b2ct lab needs base_sudo_nopasswd: true"
-                raise B2ctError(f"{guest.name}: {refusal[0]}", hint)
+                raise B2ctError(f"{guest.name}: {refusal.reason}", hint)
             if deadline.over:
                 raise B2ctError(f"{guest.name} does not answer over ssh: {reason}")
             time.sleep(0.5)

@@ -38,6 +38,16 @@ class SlowBootingVm:
         return subprocess.CompletedProcess(argv, 0, "127.0.0.1 ssh-ed25519 AAAA\n", "")
 
 
+def test_refusal_of_sudo_ends_the_wait_with_its_reason(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab = create_fake_lab(tmp_path / "lab")
+    refusal = subprocess.CompletedProcess([], 1, "", "sudo: a password is required")
+    monkeypatch.setattr(Lab, "run", lambda *_, **__: refusal)
+    with pytest.raises(B2ctError, match=": sudo needs a password"):
+        lab.await_ssh(lab.running.guests[0])
+
+
 @pytest.mark.parametrize("key_is_known", [False, True])
 def test_ssh_timeout_is_extended_only_while_host_is_busy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, key_is_known: bool
