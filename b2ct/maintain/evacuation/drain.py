@@ -35,6 +35,16 @@ _WORKERS_IN_THE_WAY = "workers are in the way, which --remove-workers terminates
 
 
 @dataclass(frozen=True)
+class MovePlan:
+    """The step that migrates VMs, and a reason for each VM that would stay."""
+
+    step: Step
+    stuck: list[str]
+    #: Whether one of these VMs could move if workers were removed.
+    is_blocked_by_workers: bool
+
+
+@dataclass(frozen=True)
 class MigrationOptions:
     """How VMs are migrated: ``jobs`` at a time, waiting at most ``limit_s`` for each.
 
@@ -97,10 +107,10 @@ class MigrationOptions:
                     stuck.append(_WORKERS_IN_THE_WAY)
             return stuck
 
-    def step(
+    def plan(
         self, running: RunningSite, cloud: CloudSnapshot, goal: Callable[[CloudSnapshot], Goal]
-    ) -> tuple[Step, list[str]]:
-        """Return the step that migrates VMs to reach a goal, and why some VMs would stay.
+    ) -> MovePlan:
+        """Plan the migrations that reach a goal.
 
         ``goal`` returns the permitted target hosts of each VM that must move. A VM that might end
         up running twice is not moved.
@@ -114,18 +124,21 @@ class MigrationOptions:
         }
         consents = self.site_consents(running)
         planned = plan_migrations(cloud, safe_targets, consents)
+        blocked_ids: set[int] = set()
         if planned.stuck:
-            for vm_id in self._blocked_by_workers(cloud, safe_targets, consents):
-                planned.stuck[vm_id] += f"; {_WORKERS_IN_THE_WAY}"
+            blocked_ids = self._blocked_by_workers(cloud, safe_targets, consents)
+        for vm_id in blocked_ids:
+            planned.stuck[vm_id] += f"; {_WORKERS_IN_THE_WAY}"
         waiting = [f"{vm}: is busy, and moves when that has ended" for vm in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
-        stuck = [
-            f"{cloud.vms[vm_id]}: {reason}"
+        stuck = {
+            vm_id: f"{cloud.vms[vm_id]}: {reason}"
             for vm_id, reason in (duplicate_risks | planned.stuck).items()
             if vm_id in duplicate_check.misplaced_ids or not self.may_stay(cloud.vms[vm_id])
-        ]
+        }
         move = partial(self.move, running, goal, planned.moves)
-        return Step(title, move, [*planned.moves, *waiting]), stuck
+        step = Step(title, move, [*planned.moves, *waiting])
+        return MovePlan(step, list(stuck.values()), not blocked_ids.isdisjoint(stuck))
 
 
 def read_cloud_state(running: RunningSite) -> CloudSnapshot:
@@ -253,18 +266,17 @@ def drain(
 ) -> Work:
     """Plan to drain hypervisors. Unless ``partly``, a VM that cannot move is an obstacle."""
     cloud = read_cloud_state(running)
-    move_step, stuck = migration.step(running, cloud, partial(evacuation_goal, names))
-    work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), move_step])
+    plan = migration.plan(running, cloud, partial(evacuation_goal, names))
+    work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), plan.step])
     work.steps.append(Step("Check that no VM is left", partial(check_empty, running, names)))
     # A host that OpenNebula knows by another name would not be disabled, and would still get VMs.
     unknown = sorted(set(names) - {host.name for host in cloud.hosts.values()})
     work.obstacles = [f"OpenNebula has no host {name}" for name in unknown]
     if partly:
-        work.notes = [f"it stays: {line}" for line in stuck]
-    elif stuck:
-        work.obstacles += stuck
-        blocked_by_workers = any(line.endswith(_WORKERS_IN_THE_WAY) for line in stuck)
-        first_remedy = "add --remove-workers" if blocked_by_workers else "remove the causes"
+        work.notes = [f"it stays: {line}" for line in plan.stuck]
+    elif plan.stuck:
+        work.obstacles += plan.stuck
+        first_remedy = "add --remove-workers" if plan.is_blocked_by_workers else "remove the causes"
         work.remedy = f"{first_remedy}; or add --partly, to move the other VMs now"
     return work
 
@@ -314,14 +326,13 @@ def resume(
     if bring_back:
         # While the hosts are disabled, the scheduler cannot give their capacity to other VMs.
         migration = replace(migration, keeps_workers=True)
-        move_step, stuck = migration.step(running, cloud, partial(return_goal, names))
+        plan = migration.plan(running, cloud, partial(return_goal, names))
+        move_back = partial(_move_back_or_note, plan.step, work)
         if awaits_monitoring:
-            move_step = Step("Move the VMs back", move_step.do)
-            stuck = []
-        work.steps.append(
-            Step(move_step.title, partial(_move_back_or_note, move_step, work), move_step.details)
-        )
-        work.notes += [f"it stays away: {line}" for line in stuck]
+            work.steps.append(Step("Move the VMs back", move_back))
+        else:
+            work.steps.append(Step(plan.step.title, move_back, plan.step.details))
+            work.notes += [f"it stays away: {line}" for line in plan.stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))
     work.steps.append(
         Step("Check OpenNebula's view", partial(_hosts_in_error, running, names), read_only=True)

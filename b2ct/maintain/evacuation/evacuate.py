@@ -121,13 +121,12 @@ def recover_building(
         remove_workers=migration.consents.remove_workers,
         fenced={host.number for host in hosts},
     )
-    move_step, stuck = replace(migration, consents=consents).step(
-        running, cloud, partial(_relaunch_goal, names)
-    )
+    relaunch = replace(migration, consents=consents)
+    plan = relaunch.plan(running, cloud, partial(_relaunch_goal, names))
     work.steps = [
         Step(f"Fence {short_list(names)}", partial(fence, running, names, is_off=is_off)),
         Step(f"Disable {short_list(names)}", partial(drain.disable, running, names)),
-        move_step,
+        plan.step,
     ]
     members = running.site.cluster_nodes if running.site.cluster else ()
     lost_members = [name for name in members if name in names]
@@ -140,7 +139,7 @@ def recover_building(
     untagged_ids = sorted(
         evacuation_goal(names, cloud).keys() - _relaunch_goal(names, cloud).keys()
     )
-    work.notes = [f"it stays: {line}" for line in stuck]
+    work.notes = [f"it stays: {line}" for line in plan.stuck]
     work.notes += [
         f"it stays: {cloud.vms[vm_id]}: it lacks B2CT_RELAUNCH" for vm_id in untagged_ids
     ]

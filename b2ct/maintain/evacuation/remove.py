@@ -279,14 +279,14 @@ class _NodeRemoval:
             fence = partial(evacuate.fence, running, names, is_off=True)
             work.steps.insert(0, Step(f"Fence {self.name}, if that is still possible", fence))
         if host:
-            move_step, stuck = self.migration.step(running, cloud, partial(evacuation_goal, names))
-            work.obstacles += stuck
-            if stuck and not (self._is_in_site_yml or self.dead):
+            plan = self.migration.plan(running, cloud, partial(evacuation_goal, names))
+            work.obstacles += plan.stuck
+            if plan.stuck and not (self._is_in_site_yml or self.dead):
                 # A restored database lists the host again, but b2ct no longer knows how to reach
                 # it.
                 work.remedy = f"if {self.name} is off, and stays off, add --is-off"
             work.steps += [Step(f"Disable {host.name}", partial(drain.disable, running, names))]
-            work.steps.append(move_step)
+            work.steps.append(plan.step)
         if self._is_reachable and self.name in running.site.with_role(Role.HYPERVISOR):
             # A node that was never deployed has no libvirt to ask.
             lacks_libvirt = (

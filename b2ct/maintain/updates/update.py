@@ -145,16 +145,16 @@ def _plan_vm_moves(
         for name in hosts_to_plan:
             staying[name] = StayingVms.on_host(name, cloud, consents)
             host_migration = replace(migration, may_stay=staying[name].allows)
-            move_step, stuck = host_migration.step(running, cloud, partial(evacuation_goal, [name]))
+            plan = host_migration.plan(running, cloud, partial(evacuation_goal, [name]))
             removals += [
                 detail
-                for detail in move_step.details
+                for detail in plan.step.details
                 if isinstance(detail, Move) and detail.removed
             ]
             if name in not_started:
-                work.obstacles += stuck
+                work.obstacles += plan.stuck
             host_vms = (cloud.vms[vm_id] for vm_id in evacuation_goal([name], cloud))
-            if stuck and not consents.interrupt and any(map(can_restart, host_vms)):
+            if plan.stuck and not consents.interrupt and any(map(can_restart, host_vms)):
                 work.remedy = "remove the causes; or add --interrupt, to restart what cannot move"
     return staying
 
