@@ -16,7 +16,9 @@ class Redactor:
     """Replaces secrets in a text, also where JSON, YAML or repr escaped them."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        forms = set[str]().union(*map(forms_of, secrets))
+        forms: set[str] = set()
+        for secret in secrets:
+            forms.update(forms_of(secret))
         longest_first = sorted(forms, key=lambda form: (-len(form), form))
         self._pattern = re.compile("|".join(map(re.escape, longest_first))) if forms else None
 

@@ -26,7 +26,9 @@ def test_folders_are_shared(oned_datastores: list[dict[str, Any]], job: Job) -> 
     stores = list(select_shared(oned_datastores, job.target.name))
     if not stores:
         pytest.skip("no datastore has a shared transfer driver")
-    names = set[str]().union(*(store.nodes for store in stores))
+    names: set[str] = set()
+    for store in stores:
+        names.update(store.nodes)
     with job.open(RemoteHosts, names.intersection(job.fleet.groups["all"])) as hosts:
         findings = [sharing_problems(hosts, store) for store in stores]
     _assert_no_findings("mount the same file system on all its hosts:", findings)
@@ -37,7 +39,9 @@ def test_volume_groups(oned_datastores: list[dict[str, Any]], job: Job) -> None:
     nodes_by_group = volume_groups(oned_datastores)
     if not nodes_by_group:
         pytest.skip("no datastore has an LVM driver")
-    names = set[str]().union(*nodes_by_group.values())
+    names: set[str] = set()
+    for nodes in nodes_by_group.values():
+        names.update(nodes)
     with job.open(RemoteHosts, names.intersection(job.fleet.groups["all"])) as hosts:
         findings = [lvm_problems(hosts, group, nodes) for group, nodes in nodes_by_group.items()]
     _assert_no_findings("its name must end with the ID of the datastore:", findings)
