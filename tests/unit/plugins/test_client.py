@@ -5,6 +5,7 @@ from __future__ import annotations
 import socketserver
 import ssl
 import threading
+import time
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -272,6 +273,19 @@ def test_image_creation_waits_until_a_new_datastore_is_monitored(cloud: ModuleCl
     cloud.oned.world.image_delay = 1.0
     cloud.run_ok("datastore", name="images", ds_mad="fs", tm_mad="ssh")
     cloud.run_ok("image", name="disk", datastore="images", size=5, type="datablock")
+
+
+def test_image_creation_waits_for_a_slow_driver(cloud: ModuleCloud, monkeypatch) -> None:
+    """oned answers only after the datastore's driver has examined the source."""
+    call = cloud.oned.call
+
+    def slow_call(method, *arguments):
+        if method == "one.image.allocate":
+            time.sleep(6)
+        return call(method, *arguments)
+
+    monkeypatch.setattr(cloud.oned, "call", slow_call)
+    cloud.run_ok("image", name="disk", datastore="default", size=5, type="datablock", timeout=5)
 
 
 def test_datastore_update_keeps_the_attributes_that_oned_added(cloud: ModuleCloud) -> None:
