@@ -14,6 +14,7 @@ from b2ct.model.services.identity import FIRST_LOGIN_DRIVER
 from b2ct.opennebula.frontend import Frontend, is_active
 from b2ct.shared.node.packing import script
 from b2ct.shared.node.programs.ldap_login import PLAIN_NAME
+from b2ct.shared.node.programs.x509.driver import NOT_A_LOGIN
 from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 from b2ct.verify.failure import outside
@@ -138,7 +139,7 @@ def test_certificates_are_judged(
     """OpenNebula has the X.509 driver, with the site's CAs and subject DNs"""
     driver = f"/var/lib/one/remotes/auth/{CERTIFICATE_DRIVER}/authenticate"
     result = host.run("cd / && echo '<AUTHN/>' | runuser -u oneadmin -- %s", driver)
-    is_refused = result.rc == 1 and "neither a login" in result.stderr
+    is_refused = result.rc == 1 and NOT_A_LOGIN in result.stderr
     assert is_refused, f"the driver does not work: {result.stderr.strip()}; {REDEPLOY_HINT}"
     deployed = json.loads(host.file("/etc/b2ct/identity/x509.json").content_string)
     assert deployed["authorities"] == authorities, f"it has other CAs; {REDEPLOY_HINT}"

@@ -11,6 +11,9 @@ from ...subjects import read_rfc4514, read_subject
 from .authority import UserCa
 from .tool import RefusedError, openssl
 
+#: The answer to an empty request, by which ``b2ct verify`` knows that a deployed driver runs.
+NOT_A_LOGIN = "this is neither a login with a certificate nor a valid token"
+
 
 def login(subjects: "dict[str, str]", authorities: "list[UserCa]", scratch: Path) -> None:
     """Validate the login that oned writes to standard input, or raise RefusedError.
@@ -23,7 +26,7 @@ def login(subjects: "dict[str, str]", authorities: "list[UserCa]", scratch: Path
         signature_base64, pem, *chain = base64.b64decode(request.findtext("SECRET", "")).split(b":")
         signature = base64.b64decode(signature_base64)
     except (ValueError, ElementTree.ParseError):
-        raise RefusedError("this is neither a login with a certificate nor a valid token") from None
+        raise RefusedError(NOT_A_LOGIN) from None
     if chain:
         raise RefusedError("proxies and chains are not accepted; send only the user's certificate")
     user = request.findtext("USERNAME", "")
