@@ -178,22 +178,22 @@ def _writer_command(
     else:
         proxy = _jump_command(node_connection, nodes.sockets, shlex.join(["python3", *relay_args]))
     # These override the options for a node's own address and host key.
-    settings = {
-        "ControlMaster": "no",
-        "ControlPath": "none",
-        "HostName": address,
-        "Port": port,
-        "HostKeyAlias": _HOST_KEY_ALIAS,
-        "StrictHostKeyChecking": "yes",
-        "UserKnownHostsFile": _write_known_hosts(nodes),
-        "ServerAliveInterval": _KEEPALIVE_S,
-        "ServerAliveCountMax": 2,
-        "ConnectTimeout": 0,  # the relay waits until a node has the VIP
-        "ProxyCommand": shlex.join(proxy).replace("%", "%%"),
-    }
+    overrides = [
+        "ControlMaster=no",
+        "ControlPath=none",
+        f"HostName={address}",
+        f"Port={port}",
+        f"HostKeyAlias={_HOST_KEY_ALIAS}",
+        "StrictHostKeyChecking=yes",
+        f"UserKnownHostsFile={_write_known_hosts(nodes)}",
+        f"ServerAliveInterval={_KEEPALIVE_S}",
+        "ServerAliveCountMax=2",
+        "ConnectTimeout=0",  # the relay waits until a node has the VIP
+        f"ProxyCommand={shlex.join(proxy)}".replace("%", "%%"),
+    ]
     options = []
-    for name, value in settings.items():
-        options += ["-o", f"{name}={value}"]
+    for option in overrides:
+        options += ["-o", option]
     vip_connection = dataclasses.replace(
         node_connection, address=address, port=port, options=(*options, *node_connection.options)
     )
