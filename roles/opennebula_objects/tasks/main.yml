@@ -47,14 +47,13 @@
         - ansible_check_mode
         - not __opennebula_objects_login.stat.exists
 
-    # The task that manages the users hides its errors with no_log.
+    # Even without variables, the role sets the default quota. The task for users would hide this error with no_log.
     - name: Require oneadmin's credentials
       ansible.builtin.fail:
         msg: "{{ opennebula_objects_auth_file }} does not exist. Run the role opennebula_frontend first."
       when:
         - not ansible_check_mode
         - not __opennebula_objects_login.stat.exists
-        - opennebula_objects_users | length > 0
 
     - name: Create and update the objects
       ansible.builtin.include_tasks: objects.yml

@@ -29,6 +29,7 @@ ERROR_WITHOUT_VARIABLES = {
     "network": "set network_interfaces",
     "opennebula_frontend": "opennebula_frontend_password",
     "opennebula_node": "opennebula_node_repository",
+    "opennebula_objects": "Run the role opennebula_frontend first",
     "opennebula_repository": "opennebula_repository_url",
     "pair_heartbeat": "pair_heartbeat_nodes",
     "pair_pacemaker": "pair_pacemaker_nodes",
