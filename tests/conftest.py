@@ -6,6 +6,7 @@ import difflib
 import locale
 import os
 import signal
+import tempfile
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -39,13 +40,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Prepare the run: restore Ctrl-C, and give the Python interpreter a plain path.
+    """Prepare the run: restore Ctrl-C, give Python a plain path, and hide the user's settings.
 
     The plugin ``Guard`` fails the run if tests leave new files in the checkout.
     """
     # A shell starts background jobs with SIGINT ignored; the tests of Ctrl-C would wait for ever.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     alias_python(config)
+    # `b2ct new` stores vault passwords there, and every command looks for them, also under sudo.
+    config_home = tempfile.TemporaryDirectory(prefix="b2ct-config-")
+    config.add_cleanup(config_home.cleanup)
+    os.environ["XDG_CONFIG_HOME"] = config_home.name
+    os.environ.pop("SUDO_USER", None)
     if not hasattr(config, "workerinput"):  # only in xdist's main process
         config.pluginmanager.register(Guard(config.rootpath))
 

@@ -11,16 +11,15 @@ import click
 
 from b2ct.commands._options import Command, site_argument, vault_options
 from b2ct.errors import B2ctError
-from b2ct.inventory import needed_secrets
-from b2ct.inventory.secrets import ADMIN_PASSWORDS, FENCE_PASSWORDS, ROOT_PASSWORD
+from b2ct.inventory.secrets import FENCE_PASSWORDS
 from b2ct.load import SITE_FILE, VaultOptions, load_site
-from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family
 from b2ct.model.marks import BARE_LETTER
 from b2ct.new.answers import FIELDS, FIRST_ANSWERS, OPTIONS, Answers, check_answers
 from b2ct.new.defaults import WorkstationDefaults, read_defaults
 from b2ct.new.field import Field
 from b2ct.new.vault import CHAP
+from b2ct.new.vault_password import new_site_vault, stored_password_note
 from b2ct.new.write import write_site
 
 #: Only root can open a USB key's device, and sudo does not search the admin's PATH.
@@ -50,8 +49,9 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     The new file passes b2ct check. Add your servers' MAC addresses or serial numbers to it, by hand
     or with b2ct discover.
 
-    If you supply a vault password, b2ct also writes an encrypted vault.yml with random passwords
-    for root, the admin, the boot menu and the cloud's services.
+    b2ct also writes an encrypted vault.yml with random passwords for root, the admin, the boot menu
+    and the cloud's services. Unless you supply a vault password, it stores a random one in
+    ~/.config/b2ct/vault-passwords, where every command finds it.
 
     \b
     Example:
@@ -70,15 +70,13 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
         _prompt_for_missing(values, workstation_defaults)
     answers = check_answers(name, values, workstation_defaults)
-    site_vault = Vault(vault, file.parent / "vault.yml", is_new=True)
-    if site_vault.failures and not site_vault.has_passwords:
-        raise B2ctError(f"cannot get the vault password: {'; '.join(site_vault.failures)}")
     site_arg = name if file.parent == Path("inventories") / name else shlex.quote(str(site))
-    written_files = write_site(
-        answers, file, site_arg, site_vault if site_vault.has_passwords else None
-    )
+    with new_site_vault(vault, file.parent / "vault.yml") as site_vault:
+        written_files = write_site(answers, file, site_arg, site_vault)
     for path in written_files:
         click.echo(f"wrote {path}")
+    if site_vault.stored_file:
+        click.echo(stored_password_note(site_vault.stored_file))
     for note in _default_warnings(answers, values):
         click.echo(f"note: {note}", err=True)
     _print_next_steps(written_files, site_arg)
@@ -187,29 +185,17 @@ def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Ite
 def _print_next_steps(written_files: tuple[Path, ...], site_arg: str) -> None:
     """Print the numbered steps from the new site.yml to a deployed and verified cloud.
 
-    ``written_files`` holds site.yml, followed by vault.yml if that was created too.
+    ``written_files`` holds site.yml, followed by vault.yml.
     """
     file = shlex.quote(str(written_files[0]))
     site = load_site(written_files[0])
     click.echo("\nNext steps:")
     click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {file}")
-    if len(written_files) > 1:
-        click.echo(f"  2. See the passwords: b2ct vault view {site_arg}")
-        if site.ha or site.san:
-            click.echo(
-                f"     Put the BMC passwords into {FENCE_PASSWORDS}: b2ct vault edit {site_arg}"
-            )
-        if site.san and site.san.iscsi and site.san.iscsi.chap_user:
-            click.echo(f"     Set {CHAP} on the array, or put the array's there.")
-    else:
-        click.echo("  2. Set the passwords for console logins and the cloud's services:")
-        click.echo(f"       b2ct vault create {site_arg}")
-        click.echo("     It starts with random values for:")
-        click.echo(f"       {ROOT_PASSWORD}: …")
-        click.echo(f"       {ADMIN_PASSWORDS}: {{{site.site.admins[0].name}: …}}")
-        for secret in needed_secrets(site):
-            keys = ", ".join(f"{key}: …" for key in secret.keys)
-            click.echo(f"       {secret.name}: {f'{{{keys}}}' if keys else '…'}")
+    click.echo(f"  2. See the passwords: b2ct vault view {site_arg}")
+    if site.ha or site.san:
+        click.echo(f"     Put the BMC passwords into {FENCE_PASSWORDS}: b2ct vault edit {site_arg}")
+    if site.san and site.san.iscsi and site.san.iscsi.chap_user:
+        click.echo(f"     Set {CHAP} on the array, or put the array's there.")
     click.echo(f"  3. Check the site:    b2ct check {site_arg}")
     click.echo(f"  4. Look at it:        b2ct show {site_arg}")
     image = f"{site.site.name}.img"

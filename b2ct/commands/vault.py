@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import time
 from collections.abc import Callable
@@ -17,6 +18,7 @@ from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions
 from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted, variable_files
 from b2ct.load.vault_passwords import VaultKey, editor_setting
 from b2ct.new.vault import initial_vault_text
+from b2ct.new.vault_password import store_password, stored_password_note
 from b2ct.text.console import say
 from b2ct.text.suggest import quoted
 from iso_builder.atomic import ChangedError, write_if_unchanged
@@ -30,7 +32,7 @@ def command() -> None:
     """Create, view and edit vault.yml, the site's encrypted password file.
 
     SITE is the site, or the path of an encrypted file. b2ct prompts for the vault password unless
-    an option or setting supplies it. $EDITOR selects the editor.
+    an option or setting supplies it, or b2ct new has stored it. $EDITOR selects the editor.
 
     \b
     Example:
@@ -136,7 +138,8 @@ def encrypt(site: Path, vault: VaultOptions) -> None:
 def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     """Re-encrypt vault.yml with a new vault password.
 
-    The site's group_vars and host_vars that have the same password get the new one, too.
+    The site's group_vars and host_vars that have the same password get the new one, too. If b2ct
+    has stored the old password, it stores the new one beside it, unless a program supplies it.
 
     \b
     Example:
@@ -144,11 +147,15 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     """
     file = _vault_file(site)
     raw = _read_encrypted(file)
-    opened = VaultFile(file, raw, _passwords(vault, file))
+    old_passwords = _passwords(vault, file)
+    opened = VaultFile(file, raw, old_passwords)
     plaintext = opened.plaintext(tags=True)
     source = str(Path(new).absolute()) if new else "prompt"
     new_key = Vault(VaultOptions(), file, is_new=True, sources=[("", source)]).first_key()
     content = opened.encrypted(plaintext, new_key)
+    is_from_program = bool(new) and os.access(source, os.X_OK)
+    if old_passwords.stored_file and not is_from_program:
+        say(stored_password_note(store_password(new_key.secret.bytes, file.parent)))
     # vault.yml comes last, so that the old password can repeat an interrupted run.
     if file.name == VAULT_FILE:
         old_key = opened.key()

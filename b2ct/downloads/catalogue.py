@@ -27,6 +27,7 @@ from pydantic import (
 )
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.system.workstation import config_folder
 from b2ct.text.suggest import misspelt
 
 _ID = r"^[a-z0-9][a-z0-9.-]*$"
@@ -199,8 +200,7 @@ def site_catalogue() -> Path | None:
                 "correct or unset B2CT_CATALOGUE",
             )
         return path
-    config_home = os.environ.get("XDG_CONFIG_HOME") or "~/.config"
-    path = Path(config_home).expanduser() / "b2ct/catalogue.yml"
+    path = config_folder() / "catalogue.yml"
     return path if path.is_file() else None
 
 

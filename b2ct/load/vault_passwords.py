@@ -1,4 +1,7 @@
-"""Find vault passwords as Ansible would: from options, the environment and ansible.cfg."""
+"""Find vault passwords as Ansible would: from options, the environment and ansible.cfg.
+
+If none of those names a password, the one that b2ct has stored for the site is used.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.load.stored_passwords import find_password_file, stored_files
 
 if TYPE_CHECKING:
     from ansible.parsing.vault import VaultLib
@@ -67,10 +71,15 @@ class Vault:
         self._file = file
         #: The reasons why vault passwords could not be read.
         self.failures: list[str] = []
+        #: The stored password file, if the password is from there.
+        self.stored_file: Path | None = None
+        if sources is None:
+            sources = _password_sources(options)
+            self.stored_file = None if sources else find_password_file(file)
+        if self.stored_file:
+            sources = [("", str(self.stored_file))]
         #: Ansible's own pairs of vault ID and secret, in order.
-        self.passwords = self._load_passwords(
-            options, _password_sources(options) if sources is None else sources, is_new=is_new
-        )
+        self.passwords = self._load_passwords(options, sources, is_new=is_new)
 
     @classmethod
     def of(cls, key: VaultKey, file: Path) -> Vault:
@@ -167,10 +176,16 @@ def editor_setting() -> str:
     return str(_setting("EDITOR"))
 
 
+def is_password_given(options: VaultOptions) -> bool:
+    """Return whether an option, a variable or ansible.cfg names a vault password."""
+    return bool(_password_sources(options))
+
+
 def password_files(options: VaultOptions) -> set[Path]:
-    """Return the real paths of the files and programs from which vault passwords would come."""
+    """Return the real paths of the files and programs from which vault passwords can come."""
     names = {source for _, source in _password_sources(options) if source not in _PROMPT_SOURCES}
-    return {Path(name).expanduser().resolve() for name in names}
+    files = [*(Path(name).expanduser() for name in names), *stored_files()]
+    return {Path(os.path.realpath(file)) for file in files}
 
 
 def _password_sources(options: VaultOptions) -> list[tuple[str, str]]:

@@ -87,3 +87,9 @@ def _is_utf8(name: str) -> bool:
     finally:
         locale.setlocale(locale.LC_ALL, former_locale)
     return encoding.lower() in {"utf-8", "utf8"}
+
+
+def config_folder() -> Path:
+    """Return the folder for the user's own b2ct settings, by default ``~/.config/b2ct``."""
+    # Not click.get_app_dir, which takes an empty variable for the working directory.
+    return Path(os.environ.get("XDG_CONFIG_HOME") or "~/.config").expanduser() / "b2ct"

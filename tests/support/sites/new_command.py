@@ -18,6 +18,7 @@ def blank_workstation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in ("B2CT_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_PASSWORD_FILE", "SUDO_USER", "LANG"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("XDG_CONFIG_HOME")
     monkeypatch.setenv("USER", "root")
     monkeypatch.setattr("socket.gethostname", lambda: "laptop")
     monkeypatch.chdir(tmp_path)

@@ -258,12 +258,6 @@ def test_new_vault_has_every_secret_that_the_roles_need(extra_options: tuple[str
     assert "vault" not in check_result.output
 
 
-def test_next_steps_list_the_required_secrets_if_no_vault_is_written() -> None:
-    result = run_new("torino", *REQUIRED_OPTIONS)
-    assert "vault_oneadmin_password: …" in result.output
-    assert "vault_opennebula_db_password: …" in result.output
-
-
 def test_all_invalid_options_are_reported_in_one_run() -> None:
     result = run_new(
         "Torino!", "--subnet", "10.0.0.1/24", "--release", "centos-7", "--controls", "0"
@@ -439,6 +433,7 @@ def test_enter_at_every_prompt_writes_the_same_site_as_yes(monkeypatch: pytest.M
     assert run_new("torino", "--yes").exit_code == 0
     with_yes = file.read_text()
     file.unlink()
+    file.with_name("vault.yml").unlink()
     terminal = SimpleNamespace(isatty=lambda: True)
     monkeypatch.setattr("b2ct.commands.new.sys", SimpleNamespace(stdin=terminal, stdout=terminal))
     result = CliRunner().invoke(main, ["new", "torino"], input="\n" * 30)
@@ -463,7 +458,7 @@ def test_two_control_nodes_form_an_ha_pair_with_shared_datastores(
     """Apart from MAC addresses, the only advice left is to add a second cluster link."""
     result = run_new("torino", *REQUIRED_OPTIONS, "--controls", "2", *extra_options)
     assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in result.stderr
-    assert "vault_fence_passwords: {control1: …, control2: …}" in result.stdout
+    assert "BMC passwords into vault_fence_passwords" in result.stdout
     loaded = read_site(Path("inventories/torino"))
     assert loaded.site.ha_nodes == ("control1", "control2")
     ha_pair = resolve_ha_pair(loaded.site)
