@@ -25,14 +25,13 @@ def confirm_write(file: Path, *, interactive: bool, yes: bool) -> None:
         )
 
 
-def prompt_choice(question: str, options: Sequence[str], default_index: int) -> int:
+def prompt_choice(question: str, options: Sequence[str], default_index: int | None) -> int:
     """Print a numbered menu, and return the zero-based index of the option chosen."""
     click.echo(question)
     for position, option in enumerate(options, 1):
         click.echo(f"  {position}) {option}")
-    answer: int = click.prompt(
-        "Number", default=default_index + 1, type=click.IntRange(1, len(options))
-    )
+    default = None if default_index is None else default_index + 1
+    answer: int = click.prompt("Number", default=default, type=click.IntRange(1, len(options)))
     return answer - 1
 
 
@@ -46,6 +45,6 @@ def ask_if_same_node(record: ServerRecord, node: str) -> bool:
     return prompt_choice(question, options, 0) == 1
 
 
-def accept_suggestion(_question: str, _options: Sequence[str], suggested: int) -> int:
+def accept_suggestion(_question: str, _options: Sequence[str], suggested: int | None) -> int:
     """Return the suggested option without prompting, for runs that are not interactive."""
-    return suggested
+    return suggested or 0

@@ -94,8 +94,8 @@ def _parse_column_option(
     callback=_parse_column_option,
     multiple=True,
     metavar="HEADER=MEANING",
-    help="Map a list column, by header or number, to node, serial, model, address, role, board"
-    " (BMC), card (NIC), mac, ignore, or a NIC name from site.yml. Repeatable.",
+    help="Map a list column, by header or number, to node, serial, model, hardware, address,"
+    " role, board (BMC), card (NIC), mac, ignore, or a NIC name from site.yml. Repeatable.",
 )
 @click.option("--sheet", metavar="NAME", help="Worksheet to read, if several list servers.")
 @click.option("--yes", is_flag=True, help="Accept the suggested values without prompting.")
@@ -161,8 +161,8 @@ def command(
     document = parse_site(old_text, str(file))
     old_site = check_document(document, file).site
     _check_like_option(like, old_site)
-    server_list, records = _read_servers(source, old_site, columns, sheet)
     interactive = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
+    server_list, records = _read_servers(source, old_site, columns, sheet, interactive)
     is_same_node = prompts.ask_if_same_node if interactive else lambda _record, _node: None
     comparison = compare(
         old_site,
@@ -217,13 +217,14 @@ def _print_diff(old_text: str, new_text: str, file: Path) -> None:
 
 
 def _read_servers(
-    source: Path, site: Site, columns: Mapping[str, str], sheet: str | None
+    source: Path, site: Site, columns: Mapping[str, str], sheet: str | None, interactive: bool
 ) -> tuple[ServerList | None, Sequence[ServerRecord]]:
     """Return the server list (None if ``source`` is a USB key) and the server records."""
     from b2ct.discover import is_server_list, read_list, read_records
 
     if is_server_list(source):
-        server_list = read_list(source, site, columns, sheet)
+        choose = prompts.prompt_choice if interactive else None
+        server_list = read_list(source, site, columns, sheet, choose)
         return server_list, server_list.servers
     if columns or sheet is not None:
         raise B2ctError(f"{source} is not a list of servers", "leave out --column and --sheet")

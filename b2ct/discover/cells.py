@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from ipaddress import IPv4Address, IPv6Address, ip_interface
+from collections.abc import Callable, Iterable
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_interface
 from typing import Final
 
 from b2ct.model import Role
@@ -27,10 +28,22 @@ _MAC: Final = re.compile(
 _check_mac: Final = fits_type(Mac)
 _check_host_name: Final = fits_type(HostName)
 _ROLE_SYNONYMS: Final = {
-    Role.CONTROL: "control|controller|control node|front ?-?end",
-    Role.HYPERVISOR: "hypervisor|compute|compute node|kvm|kvm host",
-    Role.CACHE: "cache|cache node|squid",
+    (Role.CONTROL,): "control(ler| ?plane)?|ctrl|(opennebula )?front ?end|head|master|manager",
+    (Role.HYPERVISOR,): "(kvm )?hypervisor|hv|comput(e|ing)|kvm|worker|virtuali[sz]ation",
+    (Role.CACHE,): "((squid|web|http|caching) )?(cache|proxy)|squid",
+    (Role.CONTROL, Role.HYPERVISOR, Role.CACHE): "all ?in ?one|aio",
 }
+
+
+def any_parses(parse: Callable[[str], object], values: Iterable[str]) -> bool:
+    """Return whether ``parse`` accepts at least one of the values."""
+    for value in values:
+        try:
+            parse(value)
+        except ValueError:
+            continue
+        return True
+    return False
 
 
 def clean_cell(cell: str) -> str:
@@ -49,6 +62,11 @@ def clean_cell(cell: str) -> str:
 def is_empty(cell: str) -> bool:
     """Return whether a cell is empty, or a placeholder such as ``-``, ``n/a`` or ``tbd``."""
     return _EMPTY_MARKER.fullmatch(cell) is not None
+
+
+def is_addresses(cell: str) -> bool:
+    """Return whether a cell has one or more IP addresses, and nothing else."""
+    return any_parses(read_addresses, [cell])
 
 
 def has_mac(text: str) -> bool:
@@ -117,9 +135,38 @@ def read_serial(cell: str) -> str:
     return cell
 
 
-def read_node(cell: str, domain: str) -> str:
-    """Return the short name of a host in lower case."""
-    return _check_host_name(read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
+def read_node(cell: str, domain: str | None) -> str:
+    """Return the short name of a host in lower case; without a ``domain``, it may have any."""
+    name = read_text(cell).lower().rstrip(".")
+    if is_addresses(name):
+        raise ValueError(f"{cell} is an address, not a host name")
+    return _check_host_name(name.removesuffix(f".{domain or read_domain(cell)}"))
+
+
+def read_domain(cell: str) -> str:
+    """Return the domain of a full host name; empty for a short name."""
+    return cell.lower().rstrip(".").partition(".")[2]
+
+
+def read_address(cell: str) -> IPv4Address | IPv6Address:
+    """Return the only IP address of a cell."""
+    address, *others = read_addresses(cell)
+    if others:
+        raise ValueError(f"{cell!r} has several addresses; write one")
+    return address
+
+
+def read_subnets(cell: str) -> tuple[IPv4Network | IPv6Network, ...]:
+    """Return the subnets of those addresses in a cell that have a prefix length."""
+    return tuple(ip_interface(text).network for text in re.split(r"[,; ]+", cell) if "/" in text)
+
+
+def read_prefix_length(cell: str) -> int:
+    """Return the prefix length in ``255.255.255.0``, ``24``, ``/24`` or ``10.20.0.0/24``."""
+    try:
+        return IPv4Network(f"0.0.0.0/{cell.rpartition('/')[2]}").prefixlen
+    except ValueError:
+        raise ValueError(f"{cell!r} is not a netmask; write it like 255.255.255.0 or 24") from None
 
 
 def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
@@ -132,13 +179,12 @@ def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
 
 def read_roles(cell: str) -> tuple[Role, ...]:
     """Return the roles that a cell names, by any synonym; fail if it has other words."""
-    unparsed = cell.lower()
-    roles = []
-    for role, synonyms in _ROLE_SYNONYMS.items():
-        longest_first = "|".join(sorted(synonyms.split("|"), key=len, reverse=True))
-        unparsed, match_count = re.subn(rf"\b(?:{longest_first})s?\b", "", unparsed)
+    unparsed = re.sub(r"[_ -]+", " ", cell.lower())
+    roles: set[Role] = set()
+    for named_roles, synonyms in _ROLE_SYNONYMS.items():
+        unparsed, match_count = re.subn(rf"\b({synonyms})( ?(node|host|server))?s?\b", "", unparsed)
         if match_count:
-            roles.append(role)
+            roles.update(named_roles)
     if not roles or re.search(r"\w", unparsed.replace(" and ", "")):
         raise ValueError(f"{cell!r} is not a role; write {', '.join(Role)}, or several of them")
-    return tuple(roles)
+    return tuple(role for role in Role if role in roles)

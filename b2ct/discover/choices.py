@@ -9,8 +9,9 @@ from typing import Any
 from b2ct.check.networks.networks import Address
 from b2ct.discover.record import ServerRecord
 
-#: Picks an option. Gets the question, the options and the suggested index; returns an index.
-Choose = Callable[[str, Sequence[str], int], int]
+#: Picks an option. Gets the question, the options and the suggested index, if there is one;
+#: returns an index.
+Choose = Callable[[str, Sequence[str], int | None], int]
 
 
 @dataclass(frozen=True)

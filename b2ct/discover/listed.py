@@ -6,8 +6,8 @@ from collections.abc import Container, Iterator
 
 from b2ct.check.networks.leases import held_addresses
 from b2ct.check.networks.networks import Address, ip_configs_of
-from b2ct.discover.columns import is_generic_nic_name, port_number
 from b2ct.discover.compare import Finding
+from b2ct.discover.headers import is_generic_nic_name, port_number
 from b2ct.discover.record import ListedServer, ServerRecord
 from b2ct.errors import Note
 from b2ct.model import Node, ResolvedNode, Site, as_addresses
@@ -30,6 +30,8 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
 
     :raises MismatchError: a NIC of the node cannot be identified in the list.
     """
+    if not server.cards:
+        return {}  # the serial number is enough for the installer
     listed_nics = [*server.macs, *server.empty_cards]
     ports = [port_number(nic) for nic in listed_nics]
     macs = {}

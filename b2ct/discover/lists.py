@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from b2ct.discover import cells
-from b2ct.discover.columns import Column, ColumnUse, NameResolver, is_bmc_name, read_columns
+from b2ct.discover.choices import Choose
+from b2ct.discover.columns import read_columns
+from b2ct.discover.headers import Column, ColumnUse, NameResolver, is_bmc_name, is_management_name
 from b2ct.discover.record import ListedServer
 from b2ct.discover.sheet import Row, Sheet, read_sheet
 from b2ct.errors import B2ctError, Problem, ProblemsError
@@ -56,19 +58,26 @@ class _ServerDraft:
     #: The MAC address of each NIC that has a cell in the list; empty if that cell is empty.
     macs: dict[str, str] = field(default_factory=dict)
     addresses: list[IPv4Address | IPv6Address] = field(default_factory=list)
+    subnets: list[IPv4Network | IPv6Network] = field(default_factory=list)
+    nic_labels: dict[str, str] = field(default_factory=dict)
 
 
 def read_list(
-    source: Path, site: Site, column_options: Mapping[str, str], sheet: str | None = None
+    source: Path,
+    site: Site | None,
+    column_options: Mapping[str, str],
+    sheet: str | None = None,
+    choose: Choose | None = None,
 ) -> ServerList:
     """Return the servers of a list, numbered from 1.
 
     ``column_options`` gives the meaning of columns, by header or number; it can also rename listed
-    NICs.
+    NICs. ``site`` is None if the site is yet to be written. A column with several meanings is
+    asked about with ``choose``, or else refused.
 
     :raises B2ctError: for every ambiguous or damaged entry, with its line.
     """
-    resolver = NameResolver(site, column_options)
+    resolver = NameResolver(site, column_options, choose)
     reader = _ListReader(read_sheet(source, sheet), resolver)
     servers = reader.servers()
     if resolver.unused_options:
@@ -109,12 +118,6 @@ class _ListReader:
         servers = []
         for server_number, draft in enumerate(drafts, 1):
             nics = [{"name": nic, "mac": mac} for nic, mac in draft.macs.items() if mac]
-            if not nics:
-                if not any(problem.line == draft.line for problem in self.problems):
-                    self._add_problem(
-                        draft.line, "no MAC address", "enter one, or remove this line"
-                    )
-                continue
             listed_server = ListedServer(
                 **draft.facts,
                 number=server_number,
@@ -123,7 +126,10 @@ class _ListReader:
                 line=draft.line,
                 addresses=tuple(dict.fromkeys(draft.addresses)),
                 empty_cards=tuple(nic for nic, mac in draft.macs.items() if not mac),
+                nic_labels=draft.nic_labels,
+                subnets=tuple(dict.fromkeys(draft.subnets)),
             )
+            self._check_identity(listed_server)
             self._check_unique(draft.line, "node", listed_server.node)
             self._check_unique(
                 draft.line, "serial number", listed_server.usable_serial, _SHARED_SERIAL_HINT
@@ -132,6 +138,19 @@ class _ListReader:
                 self._check_unique(draft.line, "address", str(address))
             servers.append(listed_server)
         return tuple(servers)
+
+    def _check_identity(self, server: ListedServer) -> None:
+        """Record a problem if a server lacks the MAC address or serial number that others have."""
+        id_columns = self._columns_for(ColumnUse.MAC) + self._columns_for(ColumnUse.SERIAL)
+        if server.cards or server.usable_serial:
+            return
+        if any(problem.line == server.line for problem in self.problems):
+            return
+        if any(column.values for column in id_columns):
+            message = "no MAC address, and no usable serial number"
+            self._add_problem(server.line, message, "enter one, or remove this line")
+        elif not server.node:
+            self._add_problem(server.line, "no name", "enter one, or remove this line")
 
     def _columns_for(self, use: ColumnUse) -> list[Column]:
         return [column for column in self.columns if column.use is use]
@@ -207,10 +226,12 @@ class _ListReader:
         parsers: dict[ColumnUse, tuple[str, Callable[[str], object]]] = {
             ColumnUse.NODE: (
                 "node",
-                lambda cell: cells.read_node(cell, self.resolver.site.site.domain),
+                lambda cell: cells.read_node(cell, self.resolver.domain),
             ),
             ColumnUse.SERIAL: ("serial", cells.read_serial),
             ColumnUse.MODEL: ("model", str),
+            ColumnUse.HARDWARE: ("hardware", cells.read_text),
+            ColumnUse.GATEWAY: ("gateway", cells.read_address),
             ColumnUse.BMC: ("board", str),
             ColumnUse.ROLE: ("roles", cells.read_roles),
         }
@@ -220,6 +241,21 @@ class _ListReader:
                 if value and server.facts.setdefault(key, value) != value:
                     message = f"{column.label}: an earlier line of this server has another value"
                     self._add_problem(row.line, message, "correct one of them")
+        if domain := cells.read_domain(self._cell(row, ColumnUse.NODE)):
+            server.facts["domain"] = domain
+
+    def _add_addresses(self, row: Row, server: _ServerDraft) -> None:
+        """Add a row's addresses to the server, and their subnets as far as the row gives them."""
+        addresses = self._row_addresses(row)
+        server.addresses += addresses
+        for column in self._columns_for(ColumnUse.ADDRESS):
+            if cells.is_addresses(row[column.index]):
+                server.subnets += cells.read_subnets(row[column.index])
+        ipv4 = next((address for address in addresses if address.version == 4), None)
+        for column in self._columns_for(ColumnUse.NETMASK):
+            prefix_length = self._parse_cell(row, column, cells.read_prefix_length)
+            if ipv4 and prefix_length:
+                server.subnets.append(IPv4Network((ipv4, prefix_length), strict=False))
 
     def _row_addresses(self, row: Row) -> list[IPv4Address | IPv6Address]:
         parsed_cells = (
@@ -236,17 +272,18 @@ class _ListReader:
 
     def _server_from_row(self, row: Row) -> _ServerDraft:
         """Return the server that a row describes, in a list with one row per server."""
-        server = _ServerDraft(row.line, addresses=self._row_addresses(row))
+        server = _ServerDraft(row.line)
+        self._add_addresses(row, server)
         self._add_server_facts(row, server)
-        server.macs = {
-            column.nic: self._parse_mac(row, column) for column in self._columns_for(ColumnUse.MAC)
-        }
+        for column in self._columns_for(ColumnUse.MAC):
+            server.macs[column.nic] = self._parse_mac(row, column)
+            server.nic_labels[column.nic] = column.label
         return server
 
     def _servers_from_nic_rows(self, rows: Sequence[Row]) -> list[_ServerDraft]:
         """Group the rows of a list with one row per NIC into servers, by name or serial."""
         server_id_use = ColumnUse.NODE if self._columns_for(ColumnUse.NODE) else ColumnUse.SERIAL
-        if not self._columns_for(server_id_use) or len(self._columns_for(ColumnUse.MAC)) > 1:
+        if not self._columns_for(server_id_use) or len(self._columns_for(ColumnUse.MAC)) != 1:
             raise self.sheet.refusal(
                 self.header.line,
                 "a list with a row for each NIC needs a column with the name or serial number of"
@@ -299,6 +336,17 @@ class _ListReader:
         )
         if meaning == ColumnUse.IGNORE:
             self.left_out[row.line] = "by --column"
+        elif (
+            is_unknown_nic
+            and not (meaning or is_management_only)
+            and is_management_name(listed_name)
+            and self.resolver.may_be_of_nodes(map(str, self._row_addresses(row)))
+        ):
+            self._add_problem(
+                row.line,
+                f"{listed_name!r} can be a NIC of the server, or its BMC",
+                f"give --column '{listed_name}=eno1' or --column '{listed_name}=board'",
+            )
         elif is_management_only or (is_unknown_nic and is_bmc_name(meaning or listed_name)):
             self.left_out[row.line] = "MAC address of the BMC"
             if addresses := self._row_addresses(row):
@@ -309,7 +357,7 @@ class _ListReader:
         elif primary_rows and row not in primary_rows:
             self.left_out[row.line] = "not the primary MAC address"
         else:
-            server.addresses += self._row_addresses(row)
+            self._add_addresses(row, server)
             if _VIRTUAL_TYPE.fullmatch(self._cell(row, ColumnUse.NIC_TYPE)) or (
                 is_unknown_nic and _VIRTUAL_NAME.fullmatch(listed_name)
             ):
@@ -319,3 +367,4 @@ class _ListReader:
                 self._add_problem(row.line, message, "correct the name of the NIC or of the server")
             else:
                 server.macs[nic] = self._parse_mac(row, self._columns_for(ColumnUse.MAC)[0])
+                server.nic_labels[nic] = listed_name

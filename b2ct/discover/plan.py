@@ -235,7 +235,7 @@ class _NodePlanner:
         These names need not be the kernel's, because NICs are identified by their MAC addresses.
         The admin is asked about each NIC whose name the server lacks.
         """
-        used_nics = node.used_nics
+        used_nics = node.used_nics if record.cards else ()
         macs = {nic: record.macs[nic] for nic in (*used_nics, *node.nics) if nic in record.macs}
         if isinstance(record, ListedServer):
             macs |= listed_macs(record, node)

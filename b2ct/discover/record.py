@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import TYPE_CHECKING, Annotated, Final
 
 from pydantic import AfterValidator, ConfigDict, Field, ValidationError
@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 FORMAT: Final = 1
 _FORMAT_KEY: Final = "b2ct_server"
 #: Dummy serial numbers that manufacturers leave in the firmware. Texts with spaces are dummies too.
-_PLACEHOLDER_SERIAL: Final = re.compile(r"\D*|0?123456789\w?|(\w)\1*", re.ASCII)
+#: Dell's service tags, seven characters without vowels, need not have a digit.
+_PLACEHOLDER_SERIAL: Final = re.compile(
+    r"(?![B-DF-HJ-NP-TV-Z]{7}$)\D*|0?123456789\w?|(\w)\1*", re.ASCII
+)
 
 
 def _replace_unprintable(value: str) -> str:
@@ -104,13 +107,24 @@ class ServerRecord(_Recorded):
 
 
 class ListedServer(ServerRecord):
-    """A server from a list. ``empty_cards`` names the NICs whose MAC address cell is empty."""
+    """A server from a list, which may know it only by its serial number.
 
+    ``empty_cards`` names the NICs whose MAC address cell is empty, and ``nic_labels`` says what the
+    list calls each NIC. ``hardware`` is its kind of hardware, in the admin's words. ``domain``,
+    ``subnets`` and ``gateway`` serve to write a new site.
+    """
+
+    cards: tuple[RecordedNic, ...] = ()
     file: str = Field(exclude=True)
     line: int
     roles: tuple[Role, ...] = ()
     addresses: tuple[IPv4Address | IPv6Address, ...] = ()
     empty_cards: tuple[str, ...] = Field((), exclude=True)
+    nic_labels: dict[str, str] = Field({}, exclude=True)
+    hardware: Text = Field("", exclude=True)
+    domain: str = Field("", exclude=True)
+    subnets: tuple[IPv4Network | IPv6Network, ...] = Field((), exclude=True)
+    gateway: IPv4Address | IPv6Address | None = Field(None, exclude=True)
 
     def problem(self, message: str, hint: str) -> Problem:
         """Return a problem that points to this server's line in the list."""

@@ -31,7 +31,7 @@ class Discovery:
         findings = self.comparison.findings
         if self.server_list:
             site_nics = _map_list_nics(findings, self.plan, self.old_site)
-            yield from _describe_columns(self.server_list, site_nics)
+            yield from describe_columns(self.server_list, site_nics)
             yield ""
         header = ("no.", "server", "serial number", "NIC", "in site.yml")
         yield table(header, [_table_row(finding, self.plan, self.old_site) for finding in findings])
@@ -74,15 +74,17 @@ def _map_list_nics(
     return {list_nic: sorted(names) for list_nic, names in site_nics.items()}
 
 
-def _describe_columns(
-    server_list: ServerList, site_nics: Mapping[str, Sequence[str]]
+def describe_columns(
+    server_list: ServerList, site_nics: Mapping[str, Sequence[str]] | None = None
 ) -> Iterator[str]:
     """Yield lines that show how each column was interpreted, and what was ignored.
 
     ``site_nics`` maps each NIC name in the server list to its names in site.yml. A column with
     ``nic`` set holds that NIC's MAC addresses. A list with one row per NIC instead has a column of
-    NIC names.
+    NIC names. Without ``site_nics``, each NIC keeps the name that it has in the list.
     """
+    if site_nics is None:
+        site_nics = {nic: [nic] for server in server_list.servers for nic in server.macs}
     used_columns = []
     ignored_columns = []
     for column in server_list.columns:
@@ -139,13 +141,13 @@ def _list_as_json(
 def _table_row(finding: Finding, plan: NodePlan, old_site: Site) -> tuple[str, ...]:
     """Return a server's table row: number, model, serial, one NIC, and state in site.yml."""
     record = finding.record
-    nic = next((nic for nic in record.cards if nic.link), record.cards[0])
-    port = f" at {nic.switch} {nic.port}".rstrip() if nic.switch else ""
+    nic = min(record.cards, key=lambda nic: not nic.link, default=None)
+    port = f" at {nic.switch} {nic.port}".rstrip() if nic and nic.switch else ""
     return (
         str(record.number),
         record.model or "-",
         record.serial or "-",
-        f"{nic.name} {nic.mac}{port}",
+        f"{nic.name} {nic.mac}{port}" if nic else "-",
         "; ".join(_describe_known_node(finding))
         if finding.node
         else _describe_placement(record, plan, old_site),

@@ -6,12 +6,13 @@ import csv
 import io
 import re
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from b2ct.discover.cells import clean_cell, has_mac, is_mac
+from b2ct.discover.headers import is_serial_header
 from b2ct.discover.size import MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT, require_small_table
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load.site import read_bytes
@@ -158,7 +159,8 @@ def _detect_separator(lines: list[str]) -> str:
     Lines without a MAC address are ignored, because titles and notes may contain other separators.
     ``csv.Sniffer`` fails on such a title line, and splits at decimal commas.
     """
-    sample_lines = [line for line in lines if has_mac(line)] or lines
+    sample_lines = [line for line in lines if has_mac(line)]
+    sample_lines = sample_lines or [line for line in lines if line.strip()]
 
     def score(separator: str) -> tuple[int, int]:
         """Return (MAC address cells, all cells) that this separator gives, as counts."""
@@ -169,8 +171,10 @@ def _detect_separator(lines: list[str]) -> str:
         return 2 * sum(separator in line for line in sample_lines) >= len(sample_lines)
 
     candidates = [separator for separator in _SEPARATORS if is_in_half_of_lines(separator)]
-    if not candidates and all(is_mac(clean_cell(line).strip('"')) for line in sample_lines):
-        return ","  # one column
+    is_one_column = all(is_mac(clean_cell(line).strip('"')) for line in sample_lines)
+    is_one_column |= not any(" " in line.strip() for line in sample_lines[1:] or sample_lines)
+    if not candidates and is_one_column:
+        return ","
     return max(candidates or " ", key=score)
 
 
@@ -206,10 +210,19 @@ def _sheet_rows(rows: dict[int, dict[int, str]]) -> Iterator[Row]:
         yield Row(line, tuple(cells.get(column, "") for column in range(1, width + 1)))
 
 
+def _titles_with(is_wanted: Callable[[str], bool], sheets: dict[str, tuple[Row, ...]]) -> list[str]:
+    """Return the titles of the worksheets that have a wanted cell."""
+    return [
+        title
+        for title, rows in sheets.items()
+        if any(is_wanted(cell) for row in rows for cell in row.cells)
+    ]
+
+
 def _select_sheet(
     sheets: dict[str, tuple[bool, tuple[Row, ...]]], source: Path, sheet_name: str | None
 ) -> Sheet:
-    """Return the named worksheet, or else the only visible one with MAC addresses."""
+    """Return the named worksheet, or else the only visible one with MACs or serial numbers."""
     if sheet_name is not None:
         titles = [title for title in sheets if title.casefold() == sheet_name.casefold()]
         if not titles:
@@ -218,15 +231,14 @@ def _select_sheet(
         visible_sheets = {
             title: rows for title, (visible, rows) in sheets.items() if visible and rows
         }
-        titles_with_macs = []
-        for title, rows in visible_sheets.items():
-            cells = (cell for row in rows for cell in row.cells)
-            if any(map(has_mac, cells)):
-                titles_with_macs.append(title)
-        titles = titles_with_macs or list(visible_sheets)[:1]
+        titles = (
+            _titles_with(has_mac, visible_sheets)
+            or _titles_with(is_serial_header, visible_sheets)
+            or list(visible_sheets)[:1]
+        )
     if len(titles) > 1:
         raise B2ctError(
-            f"{source} has several sheets with MAC addresses: {', '.join(titles)}",
+            f"{source} has several sheets with servers: {', '.join(titles)}",
             f"name one: --sheet {titles[0]!r}",
         )
     if not titles:

@@ -381,16 +381,16 @@ def test_invalid_csv_lines_are_reported_with_line_numbers(site: Path, tmp_path: 
     assert f"{file}:3: eno1: '52:54:00:00:0g:11' is not a MAC address" in result.stderr
     for content, message in (
         (
-            "serial,rack\nCZ1,3\n",
-            "1: no column has MAC addresses of NICs; name each column",
+            "node,rack\nnode9,3\n",
+            "1: no column has MAC addresses of NICs, or serial numbers",
         ),
         (
             "serial,\nCZ1,52:54:00:00:00:01\n",
             "1: column 2 has MAC addresses, but no header",
         ),
         (
-            "serial,eno1\nCZ1,52:54:00:00:00:01\nCZ2,\n",
-            "3: no MAC address; enter one",
+            "serial,eno1\nCZ1,52:54:00:00:00:01\nunknown,\n",
+            "3: no MAC address, and no usable serial number; enter one",
         ),
     ):
         file.write_text(content)

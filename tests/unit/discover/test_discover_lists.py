@@ -413,9 +413,7 @@ def test_server_sheet_is_found_despite_title_and_other_sheets(admin: Admin) -> N
 
 def test_workbook_with_several_server_sheets_needs_sheet_option(admin: Admin) -> None:
     content = workbook(old=ROWS[:2], new=[ROWS[0], ROWS[2]])
-    assert "several sheets with MAC addresses: old, new" in admin.expect_refusal(
-        content, name="a.xlsx"
-    )
+    assert "several sheets with servers: old, new" in admin.expect_refusal(content, name="a.xlsx")
     assert "it has: old, new" in admin.expect_refusal(content, "--sheet", "x", name="a.xlsx")
     assert list(admin.changed_nodes(content, "--sheet", "new", name="a.xlsx")) == ["node5"]
 

@@ -1,0 +1,183 @@
+"""A list is read before there is a site, in its vendor's words, and no column is guessed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import pytest
+
+from b2ct.discover import ServerList, describe_columns, read_list
+from b2ct.discover.cells import read_roles
+from b2ct.discover.choices import Choose
+from b2ct.errors import ProblemsError
+from tests.support.sites.server_lists import MAC_A, MAC_B, MAC_C, workbook
+
+Read = Callable[..., ServerList]
+
+
+@pytest.fixture
+def read(tmp_path: Path) -> Read:
+    """Return a function that reads a list's text without a site."""
+
+    def read_text(text: str, choose: Choose | None = None, **meanings: str) -> ServerList:
+        file = tmp_path / "list.csv"
+        file.write_text(text)
+        return read_list(file, None, meanings, None, choose)
+
+    return read_text
+
+
+def refusal(read: Read, text: str) -> str:
+    with pytest.raises(ProblemsError) as caught:
+        read(text)
+    return " ".join(map(str, caught.value.problems))
+
+
+def uses(server_list: ServerList) -> str:
+    return " ".join(column.nic or column.use for column in server_list.columns)
+
+
+def test_list_gives_all_that_a_new_site_needs(read: Read) -> None:
+    server_list = read(
+        "FQDN,Role,IP,Subnet mask,Default gateway,DNS,Service Tag,Hardware,iDRAC IP,eno1,ens1f0\n"
+        f"a.example.org,Head,192.0.2.5,255.255.255.0,192.0.2.1,192.0.2.2,HXKRTBC,small,"
+        f"198.51.100.5,{MAC_A},\n"
+        f"b.example.org,KVM,192.0.2.6,/24,192.0.2.1,192.0.2.2,7QX5KM3,big,198.51.100.6,,{MAC_B}\n"
+    )
+    first, second = server_list.servers
+    assert (first.node, first.domain, first.roles) == ("a", "example.org", ("control",))
+    assert (first.usable_serial, first.board) == ("HXKRTBC", "198.51.100.5")
+    assert (second.hardware, second.macs) == ("big", {"ens1f0": MAC_B})
+    for server in server_list.servers:
+        assert list(map(str, server.subnets)) == ["192.0.2.0/24"]
+        assert str(server.gateway) == "192.0.2.1"
+    report = " ".join(" ".join(describe_columns(server_list)).split())
+    assert "Subnet mask netmask Default gateway gateway" in report
+    assert report.endswith("ens1f0 MAC address of ens1f0 columns left out: DNS")
+
+
+def test_netmask_and_gateway_of_the_bmcs_are_not_those_of_the_nodes(read: Read) -> None:
+    (server,) = read(
+        "host,iLO IP,iLO netmask,Gateway,IP,Gateway\n"
+        "a,198.51.100.5,255.255.0.0,198.51.100.1,192.0.2.5/25,192.0.2.1\n"
+    ).servers
+    assert (*map(str, server.subnets), str(server.gateway)) == ("192.0.2.0/25", "192.0.2.1")
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        pytest.param(
+            "Name,Service Tag,NIC.Integrated.1-1-1,NIC.Slot.3-2-1 Permanent MAC Address\n"
+            f"a,7QX5KM3,{MAC_A},{MAC_B}",
+            "node serial integrated1 ens3f1",
+            id="iDRAC",
+        ),
+        pytest.param(
+            "Name,Server Name,Serial Number,Server Hardware Type,iLO IP Address\n"
+            '"Encl1, bay 3",a,CZ4,DL360 Gen10 1,198.51.100.5',
+            "ignore node serial model board",
+            id="OneView",
+        ),
+        pytest.param(
+            f"System SN,Chassis SN,IPMI MAC,LAN1 MAC\nS123X,C456Y,{MAC_C},{MAC_A}",
+            "serial ignore ignore LAN1",
+            id="Supermicro",
+        ),
+        pytest.param(
+            "Name,Status,Rack,Role,Manufacturer,Type,IP Address,Serial number,Asset tag\n"
+            "a,Active,R3,Compute Node,Dell,PowerEdge R650,192.0.2.5/24,7QX5KM3,4711",
+            "node ignore ignore role ignore model address serial ignore",
+            id="NetBox's devices",
+        ),
+        pytest.param("Service Tag\n7QX5KM3\n7QX6KM3\n", "serial", id="only service tags"),
+        pytest.param(
+            "Delivery, 2026\n;;iDRAC\nHost;S/N;IP\na;CZ4;198.51.100.5",
+            "node serial board",
+            id="two header rows without MAC addresses",
+        ),
+        pytest.param(
+            "host,iDRAC IP,Management IP\na,198.51.100.5,192.0.2.5",
+            "node board address",
+            id="a server has only one BMC",
+        ),
+        pytest.param(
+            "host,Syslog,Gateway\na,192.0.2.9,192.0.2.1\nb,192.0.2.9,192.0.2.129",
+            "node ignore ignore",
+            id="shared addresses",
+        ),
+    ],
+)
+def test_headers_are_understood(read: Read, text: str, expected: str) -> None:
+    assert uses(read(text)) == expected
+
+
+def test_sheet_with_only_serial_numbers_is_found(tmp_path: Path) -> None:
+    file = tmp_path / "list.xlsx"
+    file.write_bytes(workbook(cover=[["Order 17"]], servers=[["Service Tag"], ["7QX5KM3"]]))
+    assert [server.serial for server in read_list(file, None, {}).servers] == ["7QX5KM3"]
+
+
+@pytest.mark.parametrize(
+    ("text", "header"),
+    [
+        ("host,Management IP\na,192.0.2.5", "Management IP"),
+        ("host,IP,mgmt\na,192.0.2.5,198.51.100.5", "mgmt"),
+        ("host,LAN IP\na,192.0.2.5", "LAN IP"),
+        ("host,ansible_host\na,192.0.2.5\nb,192.0.2.5\nc,192.0.2.7", "ansible_host"),
+        ("Health State,Name,IP Address,Identifier\nOK,a,192.0.2.5,7QX5KM3", "IP Address"),
+        ("Server,IP Addresses,Type-Model\na,192.0.2.5,7X06-CTO1WW", "IP Addresses"),
+    ],
+)
+def test_column_with_two_meanings_is_asked_about_or_refused(
+    read: Read, text: str, header: str
+) -> None:
+    assert f"--column '{header}=address' or --column '{header}=board'" in refusal(read, text)
+
+    def choose_bmc(question: str, options: Sequence[str], suggested: int | None) -> int:
+        assert (header in question, suggested) == (True, None)
+        return options.index("the address of its BMC")
+
+    server = read(text, choose_bmc).servers[0]
+    assert server.board
+    assert server.board not in map(str, server.addresses)
+
+
+def test_openmanage_identifier_is_the_service_tag(read: Read) -> None:
+    assert uses(read("Power State,Name,Identifier\nOn,a,7QX5KM3")) == "ignore node serial"
+    assert uses(read("Name,Identifier\na,4711")) == "node ignore"
+
+
+def test_admin_chooses_between_two_columns_of_names(read: Read) -> None:
+    (server,) = read("name,host\nada,alpha", lambda *_: 1).servers
+    assert server.node == "alpha"
+
+
+def test_management_interface_with_an_address_can_be_nic_or_bmc(read: Read) -> None:
+    text = f"device,interface,mac,ip\na,eno2,{MAC_B},\na,mgmt,{MAC_A},192.0.2.5"
+    assert "'mgmt' can be a NIC of the server, or its BMC" in refusal(read, text)
+    assert read(text, mgmt="board").servers[0].board == "192.0.2.5"
+    assert read(text, mgmt="eno1").servers[0].macs["eno1"] == MAC_A
+
+
+@pytest.mark.parametrize(
+    ("cell", "roles"),
+    [
+        ("Front-End", "control"),
+        ("head node", "control"),
+        ("control_plane", "control"),
+        ("Controller + Proxy", "control cache"),
+        ("KVM host", "hypervisor"),
+        ("workers", "hypervisor"),
+        ("squid proxy/compute and frontend", "control hypervisor cache"),
+        ("all-in-one", "control hypervisor cache"),
+    ],
+)
+def test_roles_are_read_as_people_write_them(cell: str, roles: str) -> None:
+    assert " ".join(read_roles(cell)) == roles
+
+
+@pytest.mark.parametrize("cell", ["storage", "compute/storage", "not control", "node"])
+def test_unknown_role_is_refused_even_if_no_row_has_a_known_one(read: Read, cell: str) -> None:
+    assert f"{cell!r} is not a role" in refusal(read, f"host,role\na,{cell}")
