@@ -66,6 +66,13 @@ class Fault(Note):
     """
 
 
+class InstallFault(Fault):
+    """A setting with which an installer would stop, or install the wrong thing.
+
+    `b2ct check` and the commands that make install media refuse it. A running site is not affected.
+    """
+
+
 class Hazard(Fault):
     """An unsafe choice that the site has not accepted in ``site.accepted_risks``.
 

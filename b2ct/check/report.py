@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from b2ct.documents.yaml_path import YamlPath, dotted
-from b2ct.errors import Fault, Hazard, Note, Problem
+from b2ct.errors import Fault, Hazard, InstallFault, Note, Problem
 from b2ct.model import Site
 from b2ct.model.nodes.risks import Risk
 from b2ct.shared.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
@@ -106,6 +106,12 @@ class Report:
         dropped if the model refused the value at ``path`` or at a ``depends_on`` path.
         """
         self._add(Fault, path, message, hint, depends_on)
+
+    def install_fault(
+        self, path: YamlPath, message: str, hint: str = "", *, depends_on: Iterable[YamlPath] = ()
+    ) -> None:
+        """Report a fault for which the commands that make install media refuse the site, too."""
+        self._add(InstallFault, path, message, hint, depends_on)
 
     def risk(
         self,

@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from b2ct.check import Report, check
 from b2ct.check.report import merge_notes
-from b2ct.errors import B2ctError, Fault, Hazard, Note, Problem, ProblemsError
+from b2ct.errors import B2ctError, Fault, Hazard, InstallFault, Note, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.explain import explain
 from b2ct.load.other_files import PLAIN_INVENTORY_HINT, other_file_problem
@@ -47,6 +47,12 @@ class LoadedSite:
         if self.hazards:
             raise ProblemsError(self.hazards)
 
+    def refuse_install_faults(self) -> None:
+        """Raise :class:`ProblemsError` if no node must be installed from the site as it is."""
+        faults = [Problem(*astuple(note)) for note in self.notes if isinstance(note, InstallFault)]
+        if faults:
+            raise ProblemsError(faults)
+
 
 def load_site(path: Path) -> Site:
     """Load and check a site.
@@ -56,6 +62,13 @@ def load_site(path: Path) -> Site:
     :raises B2ctError: the file does not exist, or cannot be read.
     """
     return read_site(path).site
+
+
+def load_site_to_install(path: Path) -> Site:
+    """Load a site like :func:`load_site`, and also refuse what an installer cannot use."""
+    loaded = read_site(path)
+    loaded.refuse_install_faults()
+    return loaded.site
 
 
 def read_site(path: Path) -> LoadedSite:

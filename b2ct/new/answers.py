@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.check.nodes.general import keyboards, locales
+from b2ct.check.nodes.time_zones import current_time_zone
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.model.networks.addresses import Address4, Subnet4
@@ -160,14 +161,11 @@ def _check_subnet(text: str) -> str:
 
 
 def _check_timezone(text: str) -> str:
-    """Validate the name of an IANA time zone, such as ``Europe/Rome``."""
-    import zoneinfo
-
-    try:
-        zoneinfo.ZoneInfo(text)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
-        raise ValueError(f"{text!r} is not a time zone; write one like Europe/Rome") from None
-    return text
+    """Return the current name of an IANA time zone, such as ``Europe/Rome``."""
+    zone = current_time_zone(text)
+    if zone is None:
+        raise ValueError(f"{text!r} is not a time zone; write one like Europe/Rome")
+    return zone
 
 
 def _one_of(noun: str, get_choices: Callable[[], frozenset[str]], suffix: str = "") -> AnswerCheck:

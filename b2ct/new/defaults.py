@@ -11,6 +11,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from b2ct.check.nodes.general import keyboards, locales
+from b2ct.check.nodes.time_zones import current_time_zone
 from b2ct.model.types import LOGIN
 from b2ct.text.decoding import decode_text
 
@@ -92,12 +93,13 @@ def _read_name_servers(path: Path) -> Iterator[str]:
 
 
 def _read_timezone(path: Path) -> str:
-    """Return the time zone that the ``localtime`` symlink points to; by default UTC."""
+    """Return the current name of the zone that ``localtime`` links to; by default UTC."""
     try:
         target = os.readlink(path)  # noqa: PTH115 - a relative target is wanted as it is
     except OSError:
         return "Etc/UTC"
-    return target.partition(_ZONEINFO_FOLDER)[2] or "Etc/UTC"
+    name = target.partition(_ZONEINFO_FOLDER)[2].removeprefix("posix/")
+    return current_time_zone(name) or "Etc/UTC"
 
 
 def _read_keyboard_layout(path: Path) -> str:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import functools
-import zoneinfo
 from importlib import resources
 from typing import Final
 
-from b2ct.check.report import Report
+from b2ct.check.nodes.time_zones import current_time_zone, nearest_time_zone, time_zone_for
+from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.model.nodes.public_keys import parse_public_key
 from b2ct.shared.suggest import did_you_mean, nearest
 
@@ -39,24 +39,30 @@ def locales() -> frozenset[str]:
 
 
 def check_timezone(report: Report) -> None:
-    """Check that the time zone is in the IANA database."""
+    """Check that the time zone is in the IANA database, under a name that each release has."""
+    path = ("site", "timezone")
     zone = report.site.site.timezone
-    try:
-        zoneinfo.ZoneInfo(zone)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
-        all_zones = zoneinfo.available_timezones()
-        zone_by_city = {name.rpartition("/")[2]: name for name in sorted(all_zones)}
-        suggestion = nearest(zone, all_zones, likeness=0.75)
-        suggestion = suggestion or zone_by_city.get(
-            nearest(zone, zone_by_city, likeness=0.75) or ""
-        )
+    if current_time_zone(zone) is None:
+        suggestion = nearest_time_zone(zone)
         report.problem(
-            ("site", "timezone"),
+            path,
             f"{zone!r} is not a time zone",
             f"did you mean {suggestion!r}?"
             if suggestion
             else "write one like Europe/Rome or Etc/UTC",
         )
+        return
+    for release in report.site.releases:
+        name = time_zone_for(zone, release)
+        if name != zone:
+            suits_all = all(time_zone_for(name, other) == name for other in report.site.releases)
+            report.install_fault(
+                path,
+                f"{release.title} knows the zone {zone!r} under another name",
+                f"write {name if suits_all else 'Etc/UTC'}",
+                depends_on=RELEASE_PATHS,
+            )
+            return
 
 
 def check_keyboard(report: Report) -> None:

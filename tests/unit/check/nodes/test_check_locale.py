@@ -1,0 +1,73 @@
+"""Time zones, keyboards and languages that a release lacks are found on any workstation."""
+
+from __future__ import annotations
+
+import zoneinfo
+from pathlib import Path
+
+import pytest
+
+from b2ct.check.nodes.time_zones import current_time_zone
+from b2ct.errors import ProblemsError
+from b2ct.load import load_site, load_site_to_install
+from b2ct.new.defaults import read_defaults
+from tests.support.sites.package_sources import site_text_with
+
+
+def write_site(folder: Path, release: str, setting: str) -> Path:
+    """Write a site of a release with one more line in the section ``site``."""
+    consent = "allow_legacy: true" if release == "centos-7" else ""
+    lines = site_text_with(release, "version: '7.4'", consent).splitlines()
+    lines = [line for line in lines if not line.startswith(f"  {setting.partition(':')[0]}:")]
+    lines.insert(lines.index("site:") + 1, f"  {setting}")
+    (folder / "site.yml").write_text("\n".join(lines))
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("release", "setting", "hint"),
+    [
+        ("debian-13", "timezone: US/Eastern", "write America/New_York"),
+        ("debian-13", "timezone: Asia/Calcutta", "write Asia/Kolkata"),
+        ("debian-13", "timezone: Europe/Kiev", "write Europe/Kyiv"),
+        ("debian-13", "timezone: Iceland", "write Atlantic/Reykjavik"),
+        ("debian-13", "timezone: EST5EDT", "write America/New_York"),
+        ("almalinux-9", "timezone: Japan", "write Asia/Tokyo"),
+        ("centos-7", "timezone: Europe/Kyiv", "write Europe/Kiev"),
+    ],
+)
+def test_value_that_the_release_lacks_stops_only_installations(tmp_path, release, setting, hint):
+    load_site(write_site(tmp_path, release, setting))
+    with pytest.raises(ProblemsError) as error:
+        load_site_to_install(tmp_path)
+    assert [problem.hint for problem in error.value.problems] == [hint]
+
+
+@pytest.mark.parametrize(
+    ("release", "setting"),
+    [
+        ("debian-12", "timezone: Asia/Calcutta"),
+        ("debian-13", "timezone: UTC"),
+        ("debian-13", "timezone: Etc/GMT-3"),
+        ("debian-13", "timezone: Europe/Oslo"),
+        ("almalinux-9", "timezone: US/Eastern"),
+        ("centos-7", "timezone: Europe/Kiev"),
+    ],
+)
+def test_value_that_the_release_has_is_accepted(tmp_path, release, setting):
+    load_site_to_install(write_site(tmp_path, release, setting))
+
+
+@pytest.mark.parametrize("name", ["localtime", "posixrules", "right/UTC", "Factory"])
+def test_other_file_in_the_workstations_database_is_no_time_zone(name):
+    assert current_time_zone(name) is None
+
+
+def test_every_old_name_leads_to_a_current_one():
+    successors = set(map(current_time_zone, zoneinfo.available_timezones())) - {None}
+    assert {name for name in successors if current_time_zone(name) != name} == set()
+
+
+def test_new_suggests_the_current_name_of_the_workstations_zone(tmp_path):
+    (tmp_path / "localtime").symlink_to("/usr/share/zoneinfo/Asia/Calcutta")
+    assert read_defaults(tmp_path, tmp_path).timezone == "Asia/Kolkata"
