@@ -26,6 +26,17 @@ def install_links(node: ResolvedNode) -> tuple[Link, ...]:
     return node.install_links
 
 
+def install_bond_members(node: ResolvedNode, bond: str) -> list[str]:
+    """Return a bond's members in the order in which the installer adds them.
+
+    The bond takes the first one's MAC address, so that is the NIC that a DHCP server knows.
+    """
+    members = node.bonds[bond].members
+    if all(link.fixed and link.ipv4 != "dhcp" for link in node.install_links):
+        return list(members)
+    return sorted(members, key=lambda member: member not in node.macs)
+
+
 def name_servers(site: Site, versions: Container[int]) -> tuple[IPv4Address | IPv6Address, ...]:
     """Return the site's DNS servers whose address has one of these IP versions.
 

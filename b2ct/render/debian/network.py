@@ -13,7 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from b2ct.derived.interfaces import install_links, link_ip_config, name_servers
+from b2ct.derived.interfaces import (
+    install_bond_members,
+    install_links,
+    link_ip_config,
+    name_servers,
+)
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.networks.network import Route
 from b2ct.render.parts import vlan_device
@@ -47,7 +52,8 @@ def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
             f"{name}={nic_placeholder(value) if name == 'primary' else value}"
             for name, value in in_order(bond.options).items()
         ]
-        bond_arguments = " ".join([*options, *map(nic_placeholder, bond.members)])
+        members = map(nic_placeholder, install_bond_members(node, link.device))
+        bond_arguments = " ".join([*options, *members])
         lines.append(f"bond {link.device} {bond.mode.value} {bond_arguments}")
         device = link.device
     else:
@@ -148,6 +154,8 @@ def profile_network_files(server: UnknownServer) -> tuple[TargetFile, ...]:
             "@static @gateway Gateway=@{gateway}",
             "IPv6AcceptRA=no",
             "LinkLocalAddressing=no",
+            "@dhcp [DHCPv4]",
+            "@dhcp ClientIdentifier=mac",
         ]
     address_lines += route_sections(server.routes)
     match_lines = [

@@ -12,7 +12,7 @@ from typing import Final
 
 from b2ct.render.el.facts import NetworkFiles, ReleaseFacts
 from b2ct.render.parts import vlan_device
-from b2ct.shared.network.devices import Interface, IpConfig, Layer, Route
+from b2ct.shared.network.devices import Interface, IpConfig, Layer, Route, mac_sources
 from b2ct.shared.network.keyfiles import bond_options, device_name, keyfiles
 from b2ct.shared.network.target_files import (
     TargetFile,
@@ -38,8 +38,9 @@ def network_files(facts: ReleaseFacts, interfaces: Sequence[Interface]) -> tuple
         return keyfiles(interfaces)
     devices = {interface.name: interface for interface in interfaces}
     files: list[TargetFile] = []
+    nic_by_device = mac_sources(interfaces)
     for interface in interfaces:
-        files += _ifcfg_files(facts, interface, devices)
+        files += _ifcfg_files(facts, interface, devices, nic_by_device.get(interface.name))
     return tuple(files)
 
 
@@ -52,7 +53,10 @@ _IFCFG_TYPES = {
 
 
 def _ifcfg_files(
-    facts: ReleaseFacts, interface: Interface, devices: Mapping[str, Interface]
+    facts: ReleaseFacts,
+    interface: Interface,
+    devices: Mapping[str, Interface],
+    mac_source: str | None,
 ) -> tuple[TargetFile, ...]:
     """Return the ifcfg file of one interface, and its route files."""
     device = device_name(interface)
@@ -71,6 +75,8 @@ def _ifcfg_files(
     lines.append(f"MTU={interface.mtu}")
     if interface.mac:
         lines.append(f"HWADDR={mac_placeholder(interface.name)}")
+    if mac_source:
+        lines.append(f"MACADDR={mac_placeholder(mac_source)}")
     if interface.mode:
         options = " ".join(bond_options(interface.mode, interface.options))
         lines += ["BONDING_MASTER=yes", f'BONDING_OPTS="{options}"']

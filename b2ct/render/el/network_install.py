@@ -10,7 +10,13 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Set
 from ipaddress import IPv4Interface
 
-from b2ct.derived.interfaces import install_links, link_for_dns, link_ip_config, name_servers
+from b2ct.derived.interfaces import (
+    install_bond_members,
+    install_links,
+    link_for_dns,
+    link_ip_config,
+    name_servers,
+)
 from b2ct.errors import B2ctError
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.networks.network import Route
@@ -101,7 +107,7 @@ def _link_lines(
     lines: list[str] = []
     if bond and link.device not in defined_bonds:
         defined_bonds.add(link.device)
-        members = ",".join(nic_placeholder(member) for member in bond.members)
+        members = ",".join(map(nic_placeholder, install_bond_members(node, link.device)))
         driver_options = bond_options(bond.mode, bond.options)
         # If there is a semicolon, Anaconda splits only there, so a value can contain commas.
         separator = ";" if any("," in option for option in driver_options) else ","

@@ -103,10 +103,16 @@ def _render_text(site: Site, hashes: Hashes, node: ResolvedNode, firmware: str |
     view = kickstart_view(site, node.release, node, hashes)
     (installation,) = view.nodes
     values = _placeholder_values(node)
+    # Without such a line, NetworkManager gives a bond or bridge the address of one of its ports.
+    unknown_macs = tuple(mac_placeholder(name) for name in node.used_nics if name not in node.macs)
     conditions = frozenset({_FIRMWARE_CONDITIONS[firmware]} if firmware else ())
 
     def resolve(lines: Iterable[str]) -> tuple[str, ...]:
-        filled = (NumberedLine(0, _substitute(line, values)) for line in lines)
+        filled = (
+            NumberedLine(0, _substitute(line, values))
+            for line in lines
+            if not line.endswith(unknown_macs)
+        )
         return tuple(line.text for line in kept_lines(filled, conditions))
 
     fragments = {fragment.name: fragment.lines for fragment in installation.fragments}

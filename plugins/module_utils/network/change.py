@@ -11,12 +11,15 @@ from pathlib import Path
 from ansible.module_utils.basic import AnsibleModule
 
 from ..cluster_links import Link, cluster_links
+from .dhcp_identity import with_present_identity
 from .files import NETWORKD, needs_networkd_restart, parse_devices, strip_comments
 from .ifupdown import comment_out_devices
 from .outage import interrupted_devices, is_cut, with_upper_devices
+from .target_files import mac_placeholder
 
 RESOLV_CONF = "/etc/resolv.conf"
 _MAC = re.compile(r"(?:permaddr|link/ether) ([0-9a-f:]{17})")
+_UNKNOWN_MAC_LINE = re.compile(r"^.*=@\{mac:.*\n", re.M)
 _UNITS = {NETWORKD: "systemd-networkd.service", "NetworkManager": "NetworkManager.service"}
 #: A systemd version. Debian 13's networkd leaves bond ports up when it starts; Debian 12's takes
 #: them all down.
@@ -105,13 +108,16 @@ class NetworkFileChange:
             path: read_regular_file(path) for path in [*self.requested, *self.stale]
         }
         self.nics_by_mac = self.host.nics_by_mac()
-        self.after = parse_devices(self.backend, self.requested, self.nics_by_mac)
         texts = {path: text for path, text in self.current_texts.items() if text is not None}
         self.before = parse_devices(self.backend, texts, self.nics_by_mac)
-        self.ifupdown_edits = self._ifupdown_edits() if self.backend == NETWORKD else {}
         self.must_start_service = not self.host.active(_UNITS[self.backend])
         # If the service does not run, no device was set up by its files.
         self.running_devices = {} if self.must_start_service else self.before
+        self.requested = with_present_identity(
+            self.backend, self._with_host_macs(), self.running_devices, self.nics_by_mac
+        )
+        self.after = parse_devices(self.backend, self.requested, self.nics_by_mac)
+        self.ifupdown_edits = self._ifupdown_edits() if self.backend == NETWORKD else {}
         self.links = json.loads(self.host.run("ip", "-json", "link", "show") or "[]")
         self.present_names = {link["ifname"] for link in self.links if "ifname" in link}
         self.ifdown_devices: list[str] = []
@@ -122,6 +128,14 @@ class NetworkFileChange:
             or needs_networkd_restart(self.after, self.running_devices, set())
         )
         self.cut_links, self.spare_links = self._cluster_links()
+
+    def _with_host_macs(self) -> dict[str, str]:
+        """Return the requested files with the MAC addresses that only the host knows."""
+        files = dict(self.requested)
+        for mac, name in self.nics_by_mac.items():
+            files = {path: text.replace(mac_placeholder(name), mac) for path, text in files.items()}
+        # Such a NIC is missing, which is refused, or is a virtual device.
+        return {path: _UNKNOWN_MAC_LINE.sub("", text) for path, text in files.items()}
 
     def _cluster_links(self) -> tuple[list[Link], list[Link]]:
         """Return (cut links, spare links) for the connections of cluster services to peers.

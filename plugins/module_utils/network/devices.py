@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from ipaddress import (
@@ -115,3 +115,36 @@ class Interface:
 def connection_uuid(*names: str) -> str:
     """Return a stable UUID for a connection, derived from names such as node and interface."""
     return str(uuid.uuid5(_UUID_NAMESPACE, "/".join(names)))
+
+
+def mac_sources(interfaces: Sequence[Interface]) -> dict[str, str]:
+    """Map each bond, VLAN and bridge that must have a NIC's MAC address to the name of that NIC.
+
+    These are the devices at and below an address that depends on the MAC address: one from DHCP,
+    or from router advertisements on a host without a static address. In a bond, the first member
+    with a known MAC address counts, because the reservation is for that one.
+    """
+    has_static_address = any(
+        isinstance(address, (IPv4Interface, IPv6Interface))
+        for device in interfaces
+        if device.ip
+        for address in (device.ip.ipv4, device.ip.ipv6)
+    )
+    sources: dict[str, str] = {}
+    for device in interfaces:
+        if device.ip and (device.ip.ipv4 == "dhcp" or not has_static_address):
+            *virtual, lowest = _down_to_nic(device, interfaces)
+            if lowest.layer is Layer.NIC and not lowest.infiniband:
+                sources.update((upper.name, lowest.name) for upper in virtual)
+    return sources
+
+
+def _down_to_nic(device: Interface, interfaces: Sequence[Interface]) -> list[Interface]:
+    """Return a device, its parent or first port, and so on down to a NIC."""
+    others = [other for other in interfaces if other is not device]
+    lower = [
+        other for other in others if other.name == device.parent or other.controller == device.name
+    ]
+    if not lower:
+        return [device]
+    return [device, *_down_to_nic(min(lower, key=lambda other: not other.mac), others)]

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from .bonding import with_defaults
-from .devices import BondMode, Interface, IpConfig, Layer, Route
+from .devices import BondMode, Interface, IpConfig, Layer, Route, mac_sources
 from .target_files import TargetFile, infiniband_files, mac_placeholder, nic_placeholder
 
 #: Without this file, NetworkManager would configure every other NIC with DHCP.
@@ -34,7 +34,10 @@ _KEYFILE_TYPES = {
 def keyfiles(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     """Return the NetworkManager keyfiles that set up a node's interfaces."""
     devices = {interface.name: interface for interface in interfaces}
-    connections = (_keyfile(interface, devices) for interface in interfaces)
+    nic_by_device = mac_sources(interfaces)
+    connections = (
+        _keyfile(interface, devices, nic_by_device.get(interface.name)) for interface in interfaces
+    )
     return (*connections, *infiniband_files(interfaces))
 
 
@@ -57,8 +60,10 @@ def device_name(interface: Interface) -> str:
     return nic_placeholder(interface.name) if is_ethernet else interface.name
 
 
-def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFile:
-    """Return the NetworkManager connection file of one interface."""
+def _keyfile(
+    interface: Interface, devices: Mapping[str, Interface], mac_source: str | None
+) -> TargetFile:
+    """Return one interface's connection file; ``mac_source`` is the NIC whose address it takes."""
     lines = [
         "[connection]",
         f"id={interface.name}",
@@ -80,6 +85,8 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
     lines.append(f"mtu={interface.mtu}")
     if interface.mac:
         lines.append(f"mac-address={mac_placeholder(interface.name)}")
+    if mac_source:
+        lines.append(f"cloned-mac-address={mac_placeholder(mac_source)}")
     if interface.mode:
         lines += ["", "[bond]", *bond_options(interface.mode, interface.options)]
     if interface.parent:
@@ -89,6 +96,8 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
         lines += ["", "[bridge]", "stp=false"]
     if not interface.controller:
         lines += ["", "[ipv4]", *_keyfile_ipv4(interface.ip)]
+        if interface.ip and interface.ip.ipv4 == "dhcp" and not interface.infiniband:
+            lines.append("dhcp-client-id=mac")
         lines += ["", "[ipv6]", *_keyfile_ipv6(interface.ip)]
     path = f"/etc/NetworkManager/system-connections/b2ct-{interface.name}.nmconnection"
     return TargetFile(path, "0600", tuple(lines))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from .bonding import OPTIONS, in_order, with_defaults
-from .devices import Interface, IpConfig, Layer, Route
+from .devices import Interface, IpConfig, Layer, Route, mac_sources
 from .target_files import TargetFile, infiniband_files, mac_placeholder, nic_placeholder
 
 _NETWORKD_FOLDER = "/etc/systemd/network"
@@ -23,11 +23,13 @@ def networkd_files(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     """Return the files with which systemd-networkd sets up the devices of a node."""
     devices = {interface.name: interface for interface in interfaces}
     files: list[TargetFile] = []
+    nic_by_device = mac_sources(interfaces)
     for interface in interfaces:
+        nic = nic_by_device.get(interface.name)
+        mac_lines = [f"MACAddress={mac_placeholder(nic)}"] if nic else []
         if interface.layer is not Layer.NIC:
-            files.append(
-                networkd_file(NETDEV_PREFIX, interface.name, "netdev", _netdev_lines(interface))
-            )
+            lines = _netdev_lines(interface, mac_lines)
+            files.append(networkd_file(NETDEV_PREFIX, interface.name, "netdev", lines))
         attachment_lines = [
             f"VLAN={other.name}" for other in interfaces if other.parent == interface.name
         ]
@@ -36,7 +38,7 @@ def networkd_files(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
             attachment_lines.insert(0, f"{controller.layer.value.capitalize()}={controller.name}")
             if controller.options.get("primary") == interface.name:
                 attachment_lines.append("PrimarySlave=yes")
-        lines = _network_lines(interface, attachment_lines)
+        lines = _network_lines(interface, attachment_lines, mac_lines)
         files.append(networkd_file(NETWORK_PREFIX, interface.name, "network", lines))
     return (*files, *infiniband_files(interfaces))
 
@@ -54,10 +56,10 @@ def networkd_file(prefix: str, name: str, kind: str, lines: Iterable[str]) -> Ta
     return TargetFile(f"{_NETWORKD_FOLDER}/{prefix}-{name}.{kind}", "0644", tuple(lines))
 
 
-def _netdev_lines(interface: Interface) -> list[str]:
+def _netdev_lines(interface: Interface, mac_lines: list[str]) -> list[str]:
     """Return the lines of the .netdev file of a bond, a VLAN or a bridge."""
     kind = interface.layer.value
-    lines = ["[NetDev]", f"Name={interface.name}", f"Kind={kind}"]
+    lines = ["[NetDev]", f"Name={interface.name}", f"Kind={kind}", *mac_lines]
     if interface.layer is Layer.BOND and interface.mode:
         lines += ["", "[Bond]", f"Mode={interface.mode.value}"]
         bond_options = in_order(with_defaults(interface.mode, interface.options))
@@ -71,7 +73,9 @@ def _netdev_lines(interface: Interface) -> list[str]:
     return lines
 
 
-def _network_lines(interface: Interface, attachment_lines: list[str]) -> list[str]:
+def _network_lines(
+    interface: Interface, attachment_lines: list[str], mac_lines: list[str]
+) -> list[str]:
     """Return the lines of an interface's systemd-networkd .network file.
 
     ``attachment_lines`` name the bond or bridge that it belongs to, and the VLANs on top of it.
@@ -88,6 +92,9 @@ def _network_lines(interface: Interface, attachment_lines: list[str]) -> list[st
     # manual.
     type_lines = ["Type=infiniband"] if interface.infiniband else []
     lines = ["[Match]", match_line, *type_lines, "", "[Link]", f"MTUBytes={interface.mtu}"]
+    if interface.layer is Layer.BRIDGE:
+        # A bridge that exists is never created again, so its .netdev file would wait for a reboot.
+        lines += mac_lines
     if interface.ip is None:
         lines.append("RequiredForOnline=no")
     lines += ["", "[Network]", *attachment_lines]
@@ -98,7 +105,7 @@ def _network_lines(interface: Interface, attachment_lines: list[str]) -> list[st
             lines.append("KeepMaster=yes")
         lines += ["LinkLocalAddressing=no", "IPv6AcceptRA=no"]
         return lines
-    return lines + _ip_lines(interface.ip) + route_sections(interface.ip.routes)
+    return lines + _ip_lines(interface, interface.ip) + route_sections(interface.ip.routes)
 
 
 def route_sections(routes: Iterable[Route]) -> list[str]:
@@ -109,7 +116,7 @@ def route_sections(routes: Iterable[Route]) -> list[str]:
     return lines
 
 
-def _ip_lines(ip: IpConfig) -> list[str]:
+def _ip_lines(interface: Interface, ip: IpConfig) -> list[str]:
     """Return an interface's address, gateway, DHCP and IPv6 RA settings for a .network file."""
     lines = []
     if ip.ipv4 == "dhcp":
@@ -133,6 +140,9 @@ def _ip_lines(ip: IpConfig) -> list[str]:
         # Use the site's name servers, and DHCP's gateway only on the interface with the default
         # route.
         lines += ["", "[DHCPv4]", "UseDNS=no"]
+        if not interface.infiniband:
+            # As the installer does. The default is derived from the machine ID.
+            lines.append("ClientIdentifier=mac")
         if not ip.default4:
             lines.append("UseGateway=no")
     if accepts_ra and not ip.default6:

@@ -22,11 +22,14 @@ class TargetFile:
     def text(self, macs: Mapping[str, str]) -> str:
         """Return the file's content with the NIC placeholders filled in, for a running node.
 
-        ``macs`` maps the node's NIC names to their MAC addresses.
+        ``macs`` maps the node's NIC names to their MAC addresses. The placeholder of an empty one
+        stays, for the module ``network_stage``, which looks it up on the node.
         """
         text = "".join(f"{line}\n" for line in self.lines)
         for name, mac in macs.items():
-            text = text.replace(nic_placeholder(name), name).replace(mac_placeholder(name), mac)
+            text = text.replace(nic_placeholder(name), name)
+            if mac:
+                text = text.replace(mac_placeholder(name), mac)
         return text
 
 

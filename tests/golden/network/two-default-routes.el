@@ -35,6 +35,7 @@ method=auto
 ignore-auto-dns=true
 dns=192.0.2.53;
 dns-search=cloud.example.org;
+dhcp-client-id=mac
 
 [ipv6]
 method=manual

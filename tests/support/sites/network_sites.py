@@ -81,6 +81,16 @@ NETWORK_LAYOUTS: dict[str, dict[str, Any]] = {
         attach={"service": {"device": "eno1", "bridge": "br-service"}},
         addresses={"service": "10.20.0.21"},
     ),
+    "dhcp-on-bridge": with_node1_network(
+        attach={"service": {"device": "eno1", "bridge": "br0"}}, addresses={"service": "dhcp"}
+    ),
+    "dhcp-on-bridged-vlan-on-bond": with_node1_network(
+        networks={"service": TAGGED_NETWORK},
+        macs={"eno2": "52:54:00:20:01:12"},
+        bonds=LACP_BOND,
+        attach={"service": {"device": "bond0", "bridge": "br0"}},
+        addresses={"service": "dhcp"},
+    ),
     "vlan-on-card": with_node1_network(
         networks={"service": TAGGED_NETWORK},
         attach={"service": {"device": "eno1"}},

@@ -1,0 +1,108 @@
+==> /etc/NetworkManager/system-connections/b2ct-eno1.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=eno1
+uuid=0b2b9a0d-7505-59b6-9356-0371cedf8c52
+type=ethernet
+autoconnect-priority=100
+interface-name=eno1
+master=bond0
+slave-type=bond
+
+[ethernet]
+mtu=9000
+
+==> /etc/NetworkManager/system-connections/b2ct-eno2.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=eno2
+uuid=a8d371dc-fca9-56f1-94d1-ebd22adfceff
+type=ethernet
+autoconnect-priority=100
+master=bond0
+slave-type=bond
+
+[ethernet]
+mtu=9000
+mac-address=52:54:00:20:01:12
+
+==> /etc/NetworkManager/system-connections/b2ct-bond0.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=bond0
+uuid=7930d4cb-f2ea-5f8c-af46-b18d87a4421f
+type=bond
+autoconnect-priority=100
+interface-name=bond0
+
+[ethernet]
+mtu=9000
+cloned-mac-address=52:54:00:20:01:12
+
+[bond]
+mode=802.3ad
+lacp_rate=fast
+miimon=100
+xmit_hash_policy=layer3+4
+
+[ipv4]
+method=disabled
+
+[ipv6]
+method=disabled
+
+==> /etc/NetworkManager/system-connections/b2ct-bond0.20.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=bond0.20
+uuid=7c26696d-7d9b-535e-9948-b632b5df0257
+type=vlan
+autoconnect-priority=100
+interface-name=bond0.20
+master=br0
+slave-type=bridge
+
+[ethernet]
+mtu=9000
+cloned-mac-address=52:54:00:20:01:12
+
+[vlan]
+id=20
+parent=7930d4cb-f2ea-5f8c-af46-b18d87a4421f
+
+==> /etc/NetworkManager/system-connections/b2ct-br0.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=br0
+uuid=6ef8d70a-9863-568f-9b24-497e54ff7efc
+type=bridge
+autoconnect-priority=100
+interface-name=br0
+
+[ethernet]
+mtu=9000
+cloned-mac-address=52:54:00:20:01:12
+
+[bridge]
+stp=false
+
+[ipv4]
+method=auto
+ignore-auto-dns=true
+dns=192.0.2.53;
+dns-search=cloud.example.org;
+dhcp-client-id=mac
+
+[ipv6]
+method=disabled
+
+==> /etc/NetworkManager/conf.d/10-b2ct.conf 0644
+# Managed by b2ct: the next deployment overwrites changes.
+[main]
+# Cards that site.yml does not use stay down.
+no-auto-default=*
+
+[device-b2ct]
+# VIPs survive a short loss of carrier.
+carrier-wait-timeout=15000
+
