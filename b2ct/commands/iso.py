@@ -10,9 +10,16 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._media import base_option, media_options, print_new_medium
+from b2ct.commands._media import (
+    base_option,
+    default_output,
+    media_options,
+    medium_output_option,
+    print_boot_step,
+    print_new_medium,
+    site_as_argument,
+)
 from b2ct.commands._options import json_option, print_json, site_argument, vault_options
-from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site
 from b2ct.media.request import MediumRequest
@@ -41,7 +48,7 @@ def command() -> None:
 @site_argument
 @media_options("ISO")
 @base_option
-@click.option("-o", "--output", type=OutputPath(), required=True, help="The ISO to write.")
+@medium_output_option(".iso")
 @click.option(
     "--no-media-check",
     is_flag=True,
@@ -54,12 +61,12 @@ def build_command(
     *,
     request: MediumRequest,
     base: str | None,
-    output: Path,
+    output: Path | None,
     no_media_check: bool,
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Build an installer ISO for NODEs, or for all nodes with --all.
+    """Build an installer ISO for all nodes, or only for NODEs.
 
     The ISO boots with BIOS and UEFI: from a CD, as BMC virtual media (b2ct install), or from a USB
     key (b2ct usb write). A manifest next to it lists its sources, its nodes and its SHA256.
@@ -71,11 +78,10 @@ def build_command(
 
     \b
     Example:
-      b2ct iso build torino hv1 -o hv1.iso
-      b2ct iso build torino --all --base ~/AlmaLinux-9.6-x86_64-boot.iso -o torino.iso
+      b2ct iso build torino
+      b2ct iso build torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.iso
     """
-    from b2ct.downloads.resolve import resolve_base
-    from b2ct.media.base import choose_base
+    from b2ct.media.base import site_base
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_iso, make_iso_from_image
 
@@ -85,6 +91,7 @@ def build_command(
         raise B2ctError(
             "an ISO for Debian carries a system image, and has no base medium", "leave out --base"
         )
+    output = output or default_output(loaded.site.name, request, ".iso")
     secrets = load_install_secrets(site, loaded, vault)
     missing_key_notes: tuple[str, ...] = ()
     with ProgressPrinter(as_json=as_json) as progress:
@@ -100,7 +107,7 @@ def build_command(
                 loaded,
                 secrets,
                 request,
-                resolve_base(base or choose_base(loaded, request, kind="iso"), progress),
+                site_base(loaded, request, base, kind="iso", progress=progress),
                 output,
                 media_check=not no_media_check,
                 progress=progress,
@@ -109,7 +116,7 @@ def build_command(
     for reason in missing_key_notes:
         click.echo(f"note: {reason}", err=True)
     if not as_json:
-        click.echo(f"  next: b2ct iso inspect {output}")
+        print_boot_step(f"{output}, as a CD or as BMC virtual media", site_as_argument(site))
 
 
 @command.command("inspect")

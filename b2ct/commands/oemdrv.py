@@ -41,7 +41,7 @@ def command(
 ) -> None:
     """Build a kickstart volume for use with the distribution's unmodified ISO.
 
-    The volume covers NODEs, or all nodes with --all. Attach it, and boot the server from the
+    The volume covers all nodes, or only NODEs. Attach it, and boot the server from the
     unmodified boot ISO. The installer (EL 7 and later) finds the kickstart by the volume label
     OEMDRV. Secure Boot and the media check work as usual.
 

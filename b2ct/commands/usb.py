@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import shlex
 from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
@@ -10,7 +10,16 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._media import base_option, media_options, print_new_medium
+from b2ct.commands._media import (
+    base_option,
+    default_output,
+    media_options,
+    medium_output_option,
+    print_boot_step,
+    print_new_medium,
+    release_option,
+    site_as_argument,
+)
 from b2ct.commands._options import (
     consent_option,
     dry_run_option,
@@ -19,18 +28,19 @@ from b2ct.commands._options import (
     site_argument,
     vault_options,
 )
-from b2ct.commands._output_path import OutputPath
+from b2ct.commands._site_path import SitePath
+from b2ct.commands._usb_key import WriteOptions, device_as_json, prepare_usb_key, write_usb_key
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_install_secrets, load_site
-from b2ct.media.manifest import expected_image, manifest_path
+from b2ct.load import SITE_FILE, VaultOptions, load_install_secrets, load_site
+from b2ct.media.manifest import stored_manifest
 from b2ct.media.request import MediumRequest
-from b2ct.model import Family
+from b2ct.model import Family, ReleaseId, Site
 from b2ct.model.types import parse_size
-from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time, say
-from iso_builder.devices import BlockDevice, Host, list_devices
+from b2ct.text.console import ProgressPrinter, human_count, human_size, say
+from iso_builder.devices import Host, list_devices
 from iso_builder.errors import MediaError
 from iso_builder.keyinspect import KeyReport, inspect_key
-from iso_builder.writer import SIZE_LIMIT, WriteResult, describe, refusals, write_image
+from iso_builder.writer import SIZE_LIMIT, describe, refusals
 
 _FILE = click.Path(path_type=Path)
 _INSTALL_STATE_TEXTS = {
@@ -40,6 +50,31 @@ _INSTALL_STATE_TEXTS = {
     "unreadable": "the record of its installation is damaged",
 }
 
+_source_option = click.option(
+    "--from",
+    "source",
+    type=click.Choice(["image", "mirror"]),
+    help="Install from a system image on the USB key, or from a package mirror. Default: image"
+    " for Debian, mirror for Enterprise Linux.",
+)
+_size_option = click.option(
+    "--size",
+    type=parse_size,
+    metavar="SIZE",
+    help="Size of the image. Default: as small as possible.",
+)
+_consent_option = consent_option(
+    "Model and serial number of the USB key, to skip the prompt in scripts.", "'MODEL SERIAL'"
+)
+_max_size_option = click.option(
+    "--max-size",
+    type=click.IntRange(min=1),
+    default=SIZE_LIMIT // 10**9,
+    show_default=True,
+    metavar="GB",
+    help="Refuse larger devices, which are rarely USB keys.",
+)
+
 
 @click.group()
 def command() -> None:
@@ -47,30 +82,71 @@ def command() -> None:
 
     \b
     Example:
-      b2ct usb image torino --all -o torino.img
+      b2ct usb create torino
       b2ct usb list
       b2ct usb write torino.img /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
     """
+
+
+@command.command("create")
+@site_argument
+@click.argument("device", type=_FILE, required=False, shell_complete=_complete.usb_keys)
+@release_option
+@base_option
+@_source_option
+@medium_output_option(".img")
+@_size_option
+@_consent_option
+@_max_size_option
+@vault_options
+@click.pass_context
+def create_command(
+    ctx: click.Context,
+    site: Path,
+    device: Path | None,
+    *,
+    release: ReleaseId | None,
+    base: str | None,
+    source: str | None,
+    output: Path | None,
+    size: int | None,
+    consent: str | None,
+    max_size: int,
+    vault: VaultOptions,
+) -> None:
+    """Create the installer USB key for all nodes of a site.
+
+    This runs b2ct usb image and b2ct usb write, and checks the USB key before the build. DEVICE is
+    needed only if several USB keys are plugged in. Run it as yourself: only the writing uses sudo.
+
+    \b
+    Example:
+      b2ct usb create torino
+      b2ct usb create torino /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
+    """
+    model = load_site(site)
+    site_as_typed = site_as_argument(site)
+    options = WriteOptions(_device_host(ctx), consent, max_size)
+    device = prepare_usb_key(device, options, image_command=f"b2ct usb image {site_as_typed}")
+    request = MediumRequest(release=release)
+    image = _build_image(
+        site, model, request, base=base, source=source, output=output, size=size, vault=vault
+    )
+    try:
+        write_usb_key(image, device, options)
+    except (B2ctError, MediaError):
+        say(f"note: the image is kept; to write it later: {_write_command(image, device)}")
+        raise
+    print_boot_step("this USB key", site_as_typed)
 
 
 @command.command("image")
 @site_argument
 @media_options("USB image")
 @base_option
-@click.option(
-    "--from",
-    "source",
-    type=click.Choice(["image", "mirror"]),
-    help="Install from a system image on the USB key, or from a package mirror. Default: image"
-    " for Debian, mirror for Enterprise Linux.",
-)
-@click.option("-o", "--output", type=OutputPath(), required=True, help="The image to write.")
-@click.option(
-    "--size",
-    type=parse_size,
-    metavar="SIZE",
-    help="Size of the image. Default: as small as possible.",
-)
+@_source_option
+@medium_output_option(".img")
+@_size_option
 @vault_options
 def image_command(
     site: Path,
@@ -78,17 +154,17 @@ def image_command(
     request: MediumRequest,
     base: str | None,
     source: str | None,
-    output: Path,
+    output: Path | None,
     size: int | None,
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Build a USB installer image for NODEs, or for all nodes with --all.
+    """Build a USB installer image for all nodes, or only for NODEs.
 
     b2ct usb write copies the image to a USB key.
 
-    The image has one FAT32 partition with the site's label, and boots with BIOS and UEFI. With
-    --all or several nodes, the kickstart identifies each server by MAC address or serial number.
+    The image has one FAT32 partition with the site's label, and boots with BIOS and UEFI. Unless it
+    is for a single NODE, the kickstart identifies each server by MAC address or serial number.
     The boot menu also lists each node, and the installer prompts for the settings of servers that
     are not in site.yml. A manifest next to the image lists its base ISO, its nodes and its SHA256.
 
@@ -99,16 +175,43 @@ def image_command(
 
     \b
     Example:
-      b2ct usb image torino --all -o torino.img
-      b2ct usb image torino --all --from mirror -o torino.img
+      b2ct usb image torino
+      b2ct usb image torino --from mirror
       b2ct usb image torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.img
     """
-    from b2ct.downloads.resolve import resolve_base
-    from b2ct.media.base import choose_base
+    image = _build_image(
+        site,
+        load_site(site),
+        request,
+        base=base,
+        source=source,
+        output=output,
+        size=size,
+        vault=vault,
+        as_json=as_json,
+    )
+    if not as_json:
+        click.echo(f"next: b2ct usb list; {_write_command(image, '/dev/disk/by-id/usb-…')}")
+        click.echo(f"then: boot each server from it, and run b2ct up {site_as_argument(site)}")
+
+
+def _build_image(
+    site: Path,
+    model: Site,
+    request: MediumRequest,
+    *,
+    base: str | None,
+    source: str | None,
+    output: Path | None,
+    size: int | None,
+    vault: VaultOptions,
+    as_json: bool = False,
+) -> Path:
+    """Build a site's USB image, describe it, and return its path."""
+    from b2ct.media.base import site_base
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_usb_from_image, make_usb_image
 
-    model = load_site(site)
     uses_debian_image = Family.DEBIAN in installed_families(model, request) and (
         source == "image" or (source is None and base is None)
     )
@@ -117,6 +220,7 @@ def image_command(
             "--base gives an ISO that installs from a mirror, not from a system image",
             "leave out --base or --from image",
         )
+    output = output or default_output(model.site.name, request, ".img")
     secrets = load_install_secrets(site, model, vault)
     with ProgressPrinter(as_json=as_json) as progress:
         if uses_debian_image:
@@ -133,12 +237,11 @@ def image_command(
                 from b2ct.media.captured import choose_captured
 
                 captured_image = choose_captured(model, request)
-            base_medium = resolve_base(base or choose_base(model, request, kind="usb"), progress)
             new_medium = make_usb_image(
                 model,
                 secrets,
                 request,
-                base_medium,
+                site_base(model, request, base, kind="usb", progress=progress),
                 output,
                 image=captured_image,
                 size=size,
@@ -147,8 +250,11 @@ def image_command(
     print_new_medium(new_medium, as_json=as_json)
     for reason in missing_key_notes:
         say(f"note: {reason}")
-    if not as_json:
-        click.echo(f"  next: b2ct usb list; b2ct usb write {output} /dev/disk/by-id/usb-…")
+    return output
+
+
+def _write_command(image: Path, device: Path | str) -> str:
+    return f"b2ct usb write {shlex.quote(str(image))} {device}"
 
 
 @command.command("inspect")
@@ -191,7 +297,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
         device for device in list_devices(_device_host(ctx)) if everything or device.bus == "usb"
     ]
     if as_json:
-        print_json([_device_as_json(device) for device in devices])
+        print_json([device_as_json(device) for device in devices])
         return
     if not devices:
         click.echo("no USB key is plugged in")
@@ -210,18 +316,9 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
 @click.argument("image", type=_FILE)
 @click.argument("device", type=_FILE, shell_complete=_complete.usb_keys)
 @dry_run_option("Run all checks, but write nothing.")
-@consent_option(
-    "Model and serial number of the USB key, to skip the prompt in scripts.",
-    "'MODEL SERIAL'",
-)
-@click.option(
-    "--max-size",
-    type=click.IntRange(min=1),
-    default=SIZE_LIMIT // 10**9,
-    show_default=True,
-    metavar="GB",
-    help="Refuse larger devices, which are rarely USB keys.",
-)
+@_consent_option
+@_max_size_option
+@click.option("--no-next-step", is_flag=True, hidden=True, help="For b2ct's own call through sudo.")
 @json_option("Print the result as JSON, and progress as JSON lines.")
 @click.pass_context
 def write_command(
@@ -232,6 +329,7 @@ def write_command(
     dry_run: bool,
     consent: str | None,
     max_size: int,
+    no_next_step: bool,
     as_json: bool,
 ) -> None:
     """Write an image to a USB key, and verify it.
@@ -241,7 +339,8 @@ def write_command(
     serial number. Devices that are mounted, in use, not removable or not on USB are refused. If
     several USB keys have the same serial number, use the port's name in /dev/disk/by-path.
 
-    An image whose size or SHA256 differs from IMAGE.manifest.json is refused.
+    An image whose size or SHA256 differs from IMAGE.manifest.json is refused. If you may not write
+    to DEVICE, b2ct uses sudo.
 
     \b
     Example:
@@ -249,30 +348,21 @@ def write_command(
       b2ct usb write torino.img /dev/disk/by-id/usb-… --dry-run
       b2ct usb write torino.img /dev/disk/by-id/usb-… --consent "Ultra 4C53"
     """
-    expected = expected_image(image)
-    with ProgressPrinter(as_json=as_json) as progress:
-        result = write_image(
-            image,
-            device,
-            confirm=lambda usb_key: _confirm_usb_key(usb_key, consent),
-            expected=expected,
-            progress=progress,
-            dry_run=dry_run,
-            size_limit=max_size * 10**9,
-            host=_device_host(ctx),
-        )
-    if as_json:
-        report = _result_as_json(result) | {"image_checked": expected is not None}
-        print_json(report)
-    elif dry_run:
-        click.echo(f"dry run: {image} would be written to {describe(result.device)}")
-    else:
-        _print_write_result(image, result)
-    if expected is None and not as_json:
-        say(
-            f"note: {manifest_path(image)} does not exist, so the image's size and SHA256 were not"
-            " checked: a damaged image is copied as it is"
-        )
+    write_usb_key(
+        image, device, WriteOptions(_device_host(ctx), consent, max_size, dry_run, as_json)
+    )
+    if dry_run or as_json or no_next_step:
+        return
+    manifest = stored_manifest(image)
+    if manifest is None or not manifest.site:
+        print_boot_step("this USB key", None)
+        return
+    is_oemdrv = manifest.kind.startswith("oemdrv")
+    medium_name = (
+        "the distribution's ISO, with this USB key plugged in" if is_oemdrv else "this USB key"
+    )
+    is_site_here = (SitePath().convert(manifest.site, None, None) / SITE_FILE).exists()
+    print_boot_step(medium_name, shlex.quote(manifest.site) if is_site_here else "SITE")
 
 
 def _inspection_lines(report: KeyReport) -> Iterator[str]:
@@ -314,83 +404,3 @@ def _device_host(ctx: click.Context) -> Host:
     That is this workstation, unless the caller, such as a test, put one in the click context.
     """
     return ctx.find_object(Host) or Host()
-
-
-def _confirm_usb_key(usb_key: BlockDevice, consent: str | None) -> bool:
-    """Return whether the admin confirms the USB key by its model and serial number.
-
-    ``usb_key.phrase`` is the text to type. ``consent`` is the value of ``--consent``, where a
-    mismatch is an error. Without it, the admin is shown what will be erased, and is prompted.
-    """
-    if consent is not None:
-        if consent.split() != usb_key.phrase.split():
-            raise B2ctError(
-                f"--consent says {consent!r}, but the USB key is {usb_key.phrase!r}",
-                "look at b2ct usb list: is it the right USB key?",
-            )
-        return True
-    if not sys.stdin.isatty():
-        raise B2ctError(
-            "the USB key must be confirmed, but b2ct does not run in a terminal",
-            f"add --consent with its model and serial number, as b2ct usb list shows them"
-            f" ({describe(usb_key)})",
-        )
-    say(f"All data on this USB key will be lost:\n  {describe(usb_key)}")
-    if usb_key.partitions:
-        say(f"  partitions on it: {', '.join(usb_key.partitions)}")
-    if server_count := _count_recorded_servers(usb_key.path):
-        say(f"  servers recorded on it: {server_count} (b2ct discover adds them to site.yml)")
-    answer = click.prompt(f'Type its model and serial number, "{usb_key.phrase}"', err=True)
-    return answer.split() == usb_key.phrase.split()
-
-
-def _count_recorded_servers(usb_key: Path) -> int:
-    """Return how many servers an installer USB key has recorded; 0 for any other USB key."""
-    from b2ct.discover.sources import usb_key_records
-
-    try:
-        return len(usb_key_records(usb_key))
-    except MediaError:
-        return 0
-
-
-def _print_write_result(image: Path, result: WriteResult) -> None:
-    """Print where the image was written, and how long writing and verifying it took."""
-
-    def time_and_speed(seconds: float) -> str:
-        per_second = human_size(result.written / max(seconds, 0.001))
-        return f"{human_time(seconds)} ({per_second}/s)"
-
-    click.echo(f"{image} is on {describe(result.device)}")
-    click.echo(
-        f"  {human_size(result.written)} written in {time_and_speed(result.write_s)},"
-        f" read back and verified in {time_and_speed(result.verify_s)}"
-    )
-    if not result.partitions_reread:
-        click.echo("  unplug it and plug it in again before you use it on this workstation")
-
-
-def _device_as_json(device: BlockDevice) -> dict[str, object]:
-    return {
-        "path": str(device.path),
-        "name": str(device.stable_name) if device.stable_name else None,
-        "by_id": [str(link) for link in device.by_id],
-        "vendor": device.vendor,
-        "model": device.model,
-        "serial": device.serial,
-        "size": device.size,
-        "bus": device.bus,
-        "removable": device.removable,
-        "mounts": list(device.mounts),
-        "refused": list(refusals(device)),
-    }
-
-
-def _result_as_json(result: WriteResult) -> dict[str, object]:
-    return {
-        "device": _device_as_json(result.device),
-        "written": result.written,
-        "write_s": round(result.write_s, 3),
-        "verify_s": round(result.verify_s, 3),
-        "verified": result.written > 0,
-    }

@@ -47,7 +47,7 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Nod
             f"use --base {RELEASES[request.release].base_id}",
         )
     _refuse_proxy_and_trust(site, RELEASES[release_id])
-    if request.everything:
+    if not request.nodes:
         return select_nodes(site, MediumRequest(everything=True, release=release_id))
     selection = select_nodes(site, MediumRequest(request.nodes))
     if selection.release.id is not release_id:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from b2ct import __version__
+from b2ct.downloads.checksums import sha256_of
 from b2ct.errors import B2ctError
 from iso_builder.atomic import write_atomically
 from iso_builder.writer import ExpectedImage
@@ -79,8 +80,17 @@ def write_manifest(manifest: Manifest, output: Path) -> Path:
     return path
 
 
-def expected_image(image: Path) -> ExpectedImage | None:
-    """Return the size and SHA256 from the manifest beside an image; None if it has none."""
+@dataclass(frozen=True)
+class StoredManifest:
+    """What the manifest beside an image says about it."""
+
+    image: ExpectedImage
+    kind: str
+    site: str
+
+
+def stored_manifest(image: Path) -> StoredManifest | None:
+    """Read the manifest beside an image; return None if it has none."""
     if not image.is_file():
         return None
     candidates = (manifest_path(image), manifest_path(image.resolve()))
@@ -89,13 +99,28 @@ def expected_image(image: Path) -> ExpectedImage | None:
         return None
     try:
         content = json.loads(path.read_bytes())
-        return ExpectedImage(path, int(content["size"]), str(content["sha256"]))
+        expected = ExpectedImage(path, int(content["size"]), str(content["sha256"]))
+        return StoredManifest(expected, str(content.get("kind", "")), str(content.get("site", "")))
     except OSError as error:
         raise B2ctError(f"cannot read {path}: {error.strerror}", "check its permissions") from None
     except (ValueError, LookupError, TypeError):
         raise B2ctError(
             f"{path} is damaged, so {image} cannot be checked", "copy or build both again"
         ) from None
+
+
+def is_built_medium(image: Path, site_name: str) -> bool:
+    """Return whether a file is a medium that b2ct built for this site, and is unchanged since."""
+    try:
+        manifest = stored_manifest(image)
+        return (
+            manifest is not None
+            and manifest.site == site_name
+            and manifest.image.size == image.stat().st_size
+            and manifest.image.sha256 == sha256_of(image)
+        )
+    except (B2ctError, OSError):
+        return False
 
 
 def tool_versions(programs: Iterable[str] = ()) -> dict[str, str]:

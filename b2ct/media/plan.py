@@ -72,19 +72,16 @@ def select_nodes(
 ) -> NodeSelection:
     """Select the nodes that a medium installs, and their releases.
 
-    The request has either node names or ``everything``. Only releases in ``among`` count (all, if
+    A request without node names is for the whole site. Only releases in ``among`` count (all, if
     None). Unless the request names a release or the medium can install ``several``, the nodes must
     share one release.
 
     :raises B2ctError: for unknown names and mixed releases.
     """
     names = request.nodes
-    everything = request.everything
     release = request.release
-    if everything == bool(names):
-        raise B2ctError(
-            "say which nodes to install", "name one or more nodes, or --all for the whole site"
-        )
+    if request.everything and names:
+        raise B2ctError("--all goes with no node names", "leave out the names, or --all")
     requested_nodes = choose_nodes(site, names or None)
     node_releases = {node.release.id for node in requested_nodes}
     allowed_releases = (
@@ -119,7 +116,7 @@ def select_nodes(
             f"{release_titles(releases)} does not install {node_list}",
             "leave them out, or build their USB key or ISO from a base of their own release",
         )
-    whole_site = everything or len(nodes) > 1
+    whole_site = not names or len(nodes) > 1
     return NodeSelection(site, releases, nodes, whole_site, left_out, request.run)
 
 
@@ -160,7 +157,7 @@ def refuse_kept_volumes(selection: NodeSelection, request: MediumRequest) -> Non
     )
     more_nodes = f"; and {len(affected_nodes) - 8} more nodes" if len(affected_nodes) > 8 else ""
     if selection.release.family is Family.DEBIAN:
-        node_args = "--all" if request.everything else " ".join(request.nodes)
+        node_args = " ".join(request.nodes) or "--all"
         release_arg = f" --release {selection.release.id}" if request.release else ""
         hint = (
             "build a USB key with a system image, which keeps them: b2ct usb image"

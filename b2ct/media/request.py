@@ -9,7 +9,7 @@ from b2ct.model import ReleaseId
 
 @dataclass(frozen=True)
 class MediumRequest:
-    """The requested nodes: names, or the whole site. ``release`` limits them to one release.
+    """The requested nodes: names, or else the whole site. ``release`` limits them to one release.
 
     ``kernel_arguments`` apply to a medium with system images, and to the systems that it installs.
     ``run`` is an ID that makes a single-use medium: its label and kickstarts differ from those of

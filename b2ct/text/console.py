@@ -165,6 +165,14 @@ class ProgressPrinter:
                 self._logged_tenth = tenth
                 print(self._format_progress(now, done, total), file=self._stream, flush=True)
 
+    def announce(self, what: str) -> None:
+        """Say what long work begins now. Unlike progress, this also reaches a log at once."""
+        if self._json:
+            self(what, 0, 0)
+        else:
+            self._close_line()
+            print(what, file=self._stream, flush=True)
+
     def _format_progress(self, now: float, done: int, total: int) -> str:
         """Return the progress line: activity, percentage or amount, rate and remaining time."""
         text = self._activity

@@ -43,7 +43,7 @@ def site_iso(base_iso, tmp_path):
         "iso", "build", SITE, "--all", "--release", "almalinux-9", "--base", base_iso, "-o", out
     )
     assert "site.iso: " in result.stdout
-    assert "next: b2ct iso inspect" in result.stdout
+    assert f"then: b2ct up {SITE}" in result.stdout
     assert "node3 (Debian 13)" in result.stderr
     return out
 
@@ -123,7 +123,6 @@ def test_corrupt_gpt_header_makes_inspect_and_verify_exit_with_2(site_iso, base_
     ("arguments", "message"),
     [
         (("build", SITE, "--base", "nothing.iso", "-o", "x.iso", "node1"), "no base medium"),
-        (("build", SITE, "--base", "almalinux-9", "-o", "x.iso", "node1"), "is not downloaded yet"),
         (("inspect", "nothing.iso"), "cannot read nothing.iso"),
         (("inspect", SITE / "site.yml"), "is not an ISO image"),
     ],

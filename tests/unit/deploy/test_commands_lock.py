@@ -65,8 +65,9 @@ LOCK_FREE_BY_REASON = {
     "it does not log in to the nodes": """
         new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
         base verify, image build, image import, image list, image publish, image revoke,
-        iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
-        discover, vault create, vault edit, vault encrypt, vault rekey, vault view,
+        iso build, iso inspect, iso verify, usb create, usb image, usb inspect, usb list,
+        usb write, oemdrv, discover,
+        vault create, vault edit, vault encrypt, vault rekey, vault view,
         backup list, vpn handover, workers send-image
     """,
 }

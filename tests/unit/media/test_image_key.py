@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.downloads.catalogue import NetbootEntry
 from b2ct.errors import B2ctError
 from b2ct.image import build as build_module
 from b2ct.image.recipe import Recipe, system_recipe
@@ -115,10 +116,17 @@ def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     assert built == [ReleaseId.DEBIAN_12]
 
 
-def test_netboot_base_is_needed_by_and_only_for_from_mirror(tmp_path: Path) -> None:
+def unreachable_archive(entry: NetbootEntry, *_: object, **__: object) -> None:
+    raise B2ctError(f"cannot get {entry.id}")
+
+
+def test_netboot_base_is_fetched_by_and_only_for_from_mirror(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A base is the distribution's own installer; a system image does not use one."""
+    monkeypatch.setattr("b2ct.media.base.fetch_netboot", unreachable_archive)
     output = make_usb_image(tmp_path / "key.img", "node3", "--from", "mirror", code=2)
-    assert "b2ct base fetch debian-13-netboot" in output
+    assert "cannot get debian-13-netboot" in output
     output = make_usb_image(
         tmp_path / "key.img", "node3", "--from", "image", "--base", "debian-13-netboot", code=2
     )

@@ -174,7 +174,7 @@ def test_size_option_takes_units_and_rejects_other_text(base_iso, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ((), "say which nodes to install"),
+        (("node1", "--all"), "--all goes with no node names"),
         (("nodex",), "has no node nodex (did you mean node"),
         (("node3",), "is installed with debian-13"),
         (("--all",), "use several releases"),
@@ -241,14 +241,9 @@ def test_default_base_matches_release_of_selected_nodes(choose_base_with, tmp_pa
 
 
 @pytest.mark.usefixtures("fake_kickstarts", "base_iso")
-def test_without_base_option_the_stored_base_is_used_or_a_fetch_is_advised(tmp_path):
-    """The store has only an EL 9 ISO, which suits node1 but not the Debian node3."""
+def test_without_base_option_the_stored_base_is_used(tmp_path):
     result = run_b2ct("usb", "image", SITE, "node1", "-o", tmp_path / "k.img")
     assert "made from " in result.stdout
-    result = run_b2ct(
-        "usb", "image", SITE, "node3", "--from", "mirror", "-o", tmp_path / "d", code=2
-    )
-    assert "hint: b2ct base fetch debian-13-netboot" in result.stderr
 
 
 @pytest.mark.usefixtures("fake_kickstarts")

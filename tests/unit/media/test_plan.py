@@ -126,8 +126,7 @@ def test_boot_menu_has_no_dialog_entry_if_install_ask_is_empty(site: Site) -> No
 @pytest.mark.parametrize(
     ("names", "everything", "release", "message", "hint"),
     [
-        ([], False, None, "say which nodes to install", "--all"),
-        (["control1"], True, None, "say which nodes to install", "--all"),
+        (["control1"], True, None, "--all goes with no node names", "--all"),
         (["contrl1"], False, None, "did you mean control1?", "it has: control1"),
         (["control1", "node3"], False, None, "several releases", "--release"),
         ([], True, None, "several releases: almalinux-9, debian-12, debian-13", "--release"),
