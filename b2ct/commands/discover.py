@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands import _discover_prompts as prompts
 from b2ct.commands._options import json_option, print_json, site_argument
-from b2ct.errors import B2ctError, Note, ProblemsError
+from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
 from b2ct.new.disk import check_disk
@@ -120,12 +121,12 @@ def command(
     When a server that is not in site.yml boots the USB key, it is recorded there under a number,
     before the installer asks anything. KEY is that USB key, its image, or its mount point.
 
-    LIST is a CSV or .xlsx file. It has either one row per server and one MAC address column per
-    NIC, such as eno1, or one row per NIC, as NetBox exports it. b2ct shows how it interpreted each
-    column.
+    LIST is a CSV or .xlsx file with MAC addresses or serial numbers. It has one row per server, or
+    one row per NIC, as NetBox exports it. b2ct shows how it interpreted each column. The list's
+    servers replace the untouched nodes of b2ct new, with their own names and addresses.
 
-    The first servers are assigned to the nodes in site.yml that have no MAC address or serial
-    number. The others become new nodes, whose names and addresses continue the existing sequence.
+    Servers without a name fill the nodes in site.yml that have no MAC address or serial number.
+    The others become new nodes, whose names and addresses continue the existing sequence.
     Identical servers share a hardware entry. A new node gets the copied node's fence devices, with
     the address of its own BMC. b2ct asks only where there is a choice. It preserves the comments
     and order in site.yml, and writes the file only if the result passes b2ct check.
@@ -137,6 +138,8 @@ def command(
       b2ct discover servers.csv torino --like node1 --dry-run
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
+    from b2ct.commands._discover_use import is_deployed, sign_of_use
+    from b2ct.commands._media import site_as_argument
     from b2ct.discover import (
         Options,
         bmc_address_clashes,
@@ -147,8 +150,7 @@ def command(
         shared_serials,
     )
     from b2ct.discover.fencing import fencing_notes
-    from b2ct.discover.listed import difference_notes
-    from b2ct.discover.report import Discovery, next_steps
+    from b2ct.discover.report import Discovery, secrets_to_add
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
     from iso_builder.atomic import write_if_unchanged
@@ -179,14 +181,18 @@ def command(
         old_site,
         document.data,
         comparison,
-        Options(nodes, like, disk, bmc_addresses),
+        Options(
+            nodes,
+            like,
+            disk,
+            bmc_addresses,
+            is_deployed(file, old_site),
+            partial(sign_of_use, file),
+        ),
         prompts.prompt_choice if interactive else prompts.accept_suggestion,
     )
     new_text = edited_site(old_text, old_site, plan, comparison)
-    notes: list[Note] = []
-    for finding in findings:
-        notes += difference_notes(finding, plan.node_name(finding), old_site)
-    notes += bmc_address_clashes(old_site, bmc_addresses, str(file))
+    notes = [*plan.notes, *bmc_address_clashes(old_site, bmc_addresses, str(file))]
     discovery = Discovery(old_site, server_list, comparison, plan)
     if not as_json:
         click.echo("\n".join(discovery.lines(notes)))
@@ -204,10 +210,11 @@ def command(
         write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:
         print_json(discovery.as_json(notes, written=should_write))
-    elif should_write:
-        click.echo("\n".join(next_steps(file, old_site, new_site)))
     elif not dry_run:
-        click.echo(f"\n{file} stays as it is.")
+        click.echo(f"\nwrote {file}" if should_write else f"\n{file} stays as it is.")
+        for line in secrets_to_add(old_site, new_site):
+            click.echo(line)
+        click.echo(f"next: b2ct usb create {site_as_argument(file.parent)}")
 
 
 def _print_diff(old_text: str, new_text: str, file: Path) -> None:

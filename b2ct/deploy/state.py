@@ -13,14 +13,19 @@ from b2ct.errors import B2ctError
 _LOGS_KEPT: Final = 30
 
 
-def state_folder(site_file: Path, site_name: str) -> Path:
-    """Return the directory for a site's logs and state, creating it for its owner only.
+def state_path(site_file: Path, site_name: str) -> Path:
+    """Return the path of the directory for a site's logs and state.
 
     Its name includes a hash of the path of site.yml, so that each copy of a site has its own.
     """
     state_home = os.environ.get("XDG_STATE_HOME") or str(Path.home() / ".local" / "state")
     path_hash = hashlib.sha256(str(site_file.resolve()).encode()).hexdigest()[:8]
-    folder = Path(state_home) / "b2ct" / f"{site_name}-{path_hash}"
+    return Path(state_home) / "b2ct" / f"{site_name}-{path_hash}"
+
+
+def state_folder(site_file: Path, site_name: str) -> Path:
+    """Return the directory for a site's logs and state, creating it for its owner only."""
+    folder = state_path(site_file, site_name)
     try:
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)

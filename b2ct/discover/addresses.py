@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from ipaddress import IPv4Interface
 from typing import Any
 
 from b2ct.check.networks.leases import held_addresses
@@ -10,7 +11,7 @@ from b2ct.check.networks.networks import Address, IpConfig, ip_configs_of
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.names import name_prefix
 from b2ct.errors import B2ctError
-from b2ct.model import Site, as_addresses
+from b2ct.model import ResolvedNode, Site, as_addresses
 
 
 class FreeAddresses:
@@ -19,19 +20,42 @@ class FreeAddresses:
     def __init__(self, site: Site, reserved: Iterable[Address] = ()) -> None:
         self._site = site
         self._taken: set[Address] = held_addresses(site).union(reserved, _device_addresses(site))
+        self._last_allocated: dict[tuple[str, str, int], Address] = {}
+
+    def is_first_from(self, node: ResolvedNode, offset: int) -> bool:
+        """Return whether a node has the first service address from an offset on that was free."""
+        link = node.service_link
+        if link is None or not isinstance(link.ipv4, IPv4Interface):
+            return False
+        ip_settings = self._ip_settings(link.network_name, 4)
+        subnet = ip_settings.subnet
+        start = int(subnet[offset % subnet.num_addresses])
+        free = self._first_free_after(ip_settings, start - 1)
+        free = free or self._first_free_after(ip_settings, int(subnet.network_address))
+
+        def distance(address: Address) -> int:
+            return (int(address) - start) % subnet.num_addresses
+
+        return free is None or distance(link.ipv4.ip) < distance(free)
 
     def for_copy_of(
-        self, copied_name: str, from_list: Mapping[str, Mapping[int, str]]
+        self,
+        copied: ResolvedNode,
+        from_list: Mapping[str, Mapping[int, str]],
+        *,
+        keep: bool = False,
     ) -> dict[str, Any]:
         """Return a new node's addresses by network, in the syntax of site.yml.
 
         An address from the server list wins. Otherwise the copied node's "dhcp" or "auto" is kept,
         and its static address is replaced by the next free one after those of the same name series.
+        With ``keep``, the server takes that node's place, and so its static addresses too.
         """
-        nodes = self._site.nodes
-        series = [name for name in nodes if name_prefix(name) == name_prefix(copied_name)]
         addresses: dict[str, Any] = {}
-        copied_addresses = nodes[copied_name].addresses
+        written = self._site.nodes[copied.name].addresses
+        copied_addresses = {
+            network: written[network] for network in written if copied.link_on(network)
+        }
         for network in dict.fromkeys([*copied_addresses, *from_list]):
             ipv4 = ipv6 = None
             if network in copied_addresses:
@@ -41,35 +65,41 @@ class FreeAddresses:
             for version, address in ((4, ipv4), (6, ipv6)):
                 if version in from_list.get(network, ()):
                     by_family[f"ipv{version}"] = from_list[network][version]
-                elif isinstance(address, str):
-                    by_family[f"ipv{version}"] = address
+                elif isinstance(address, str) or (keep and address is not None):
+                    by_family[f"ipv{version}"] = str(address)
                 elif address is not None:
-                    by_family[f"ipv{version}"] = str(self._allocate_after(series, network, version))
+                    allocated = self._allocate_after(name_prefix(copied.name), network, version)
+                    by_family[f"ipv{version}"] = str(allocated)
             is_single_value = len(by_family) == 1 and by_family.get("ipv6") != "auto"
             addresses[network] = next(iter(by_family.values())) if is_single_value else by_family
         return addresses
 
-    def _allocate_after(self, nodes: Iterable[str], network: str, version: int) -> Address:
-        """Allocate the next free address after the highest one of ``nodes`` on a network.
+    def _ip_settings(self, network: str, version: int) -> IpConfig:
+        all_settings = ip_configs_of(network, self._site.networks[network])
+        return next(ip_settings for ip_settings in all_settings if ip_settings.version == version)
+
+    def _highest(self, series: str, network: str, version: int) -> Address:
+        """Return the highest address on a network among the nodes of a name series."""
+        static_addresses = [
+            as_addresses(node.addresses[network]).fixed
+            for name, node in self._site.nodes.items()
+            if name_prefix(name) == series and network in node.addresses
+        ]
+        return max(addresses[version] for addresses in static_addresses if version in addresses)
+
+    def _allocate_after(self, series: str, network: str, version: int) -> Address:
+        """Allocate the next free address on a network after those of a name series.
 
         :raises B2ctError: the subnet is full.
         """
-        ip_settings = next(
-            ip_settings
-            for ip_settings in ip_configs_of(network, self._site.networks[network])
-            if ip_settings.version == version
-        )
-        node_addresses = (self._site.nodes[node].addresses for node in nodes)
-        static_addresses = [
-            as_addresses(by_network[network]).fixed
-            for by_network in node_addresses
-            if network in by_network
-        ]
-        highest = max(addresses[version] for addresses in static_addresses if version in addresses)
+        ip_settings = self._ip_settings(network, version)
+        key = (series, network, version)
+        highest = self._last_allocated.get(key) or self._highest(*key)
         # Search above the highest address first, and then from the start of the subnet.
         for start in (int(highest), int(ip_settings.subnet.network_address)):
             if address := self._first_free_after(ip_settings, start):
                 self._taken.add(address)
+                self._last_allocated[key] = address
                 return address
         raise B2ctError(
             f"network {network!r} has no free address in {ip_settings.subnet}",

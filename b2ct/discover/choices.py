@@ -8,6 +8,7 @@ from typing import Any
 
 from b2ct.check.networks.networks import Address
 from b2ct.discover.record import ServerRecord
+from b2ct.model import ResolvedNode
 
 #: Picks an option. Gets the question, the options and the suggested index, if there is one;
 #: returns an index.
@@ -18,13 +19,16 @@ Choose = Callable[[str, Sequence[str], int | None], int]
 class Options:
     """The admin's choices: node names by server number, the node to copy, the install disk.
 
-    ``bmc_addresses`` are the addresses of BMCs, which no node may get.
+    ``bmc_addresses`` are the addresses of BMCs, which no node may get. ``is_deployed`` and
+    ``sign_of_use`` keep nodes from being replaced; the latter returns the reason, or nothing.
     """
 
     nodes: Mapping[int, str] = field(default_factory=dict)
     like: str | None = None
     disk: str | None = None
     bmc_addresses: frozenset[Address] = frozenset()
+    is_deployed: bool = False
+    sign_of_use: Callable[[ResolvedNode], str] = lambda _node: ""
 
 
 class Questions:

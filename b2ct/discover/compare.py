@@ -76,7 +76,7 @@ def compare(
             changed = {
                 nic: (mac, record.macs.get(nic))
                 for nic, mac in site.nodes[name].macs.items()
-                if mac not in record.macs.values()
+                if record.cards and mac not in record.macs.values()
             }
             findings.append(Finding(record, name, changed))
     if problems:
@@ -97,11 +97,12 @@ class _NodeMatcher:
     ) -> None:
         self._site = site
         self._is_node = is_node
+        self._assigned_names = assigned_names
         self._node_by_mac = {
             mac: node_name for node_name, node in site.nodes.items() for mac in node.macs.values()
         }
         self._node_by_serial = {
-            node.serial: node_name for node_name, node in site.nodes.items() if node.serial
+            node.serial.upper(): node_name for node_name, node in site.nodes.items() if node.serial
         }
         self._name_by_number = {
             record.number: assigned_names.get(record.number) or record.node for record in records
@@ -123,10 +124,10 @@ class _NodeMatcher:
         as a problem, unless a server was explicitly assigned to that node.
         """
         nodes = self._nodes_by_macs(record)
-        serial_owner = self._node_by_serial.get(record.serial)
+        serial_owner = self._node_by_serial.get(record.serial.upper())
         if serial_owner is None:
             return nodes
-        if not nodes and self._site.nodes[serial_owner].macs:
+        if not nodes and record.cards and self._site.nodes[serial_owner].macs:
             return {serial_owner} if self._is_node_with_new_nics(record, serial_owner) else set()
         if record.serial not in self.shared:
             return {*nodes, serial_owner}
@@ -137,15 +138,15 @@ class _NodeMatcher:
     def _is_node_with_new_nics(self, record: ServerRecord, serial_owner: str) -> bool:
         """Return whether a server with a node's serial number but other NICs is that node.
 
-        The answer is no if another server has already matched that node. Otherwise the name from
-        ``--node`` or the list decides, or the admin is asked. If nobody can be asked, a problem is
+        The answer is no if another server has already matched that node. Otherwise ``--node``
+        decides, or that node's name in the list, or the admin. If nobody can be asked, a problem is
         recorded. If it is a different server, the serial number is recorded as shared.
         """
         assigned_name = self._name_by_number[record.number]
         is_same_node: bool | None
         if serial_owner in self._matched_nodes:
             is_same_node = False
-        elif assigned_name:
+        elif assigned_name == serial_owner or record.number in self._assigned_names:
             is_same_node = assigned_name == serial_owner
         else:
             is_same_node = self._is_node(record, serial_owner)

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from b2ct.check.nodes.fencing import normalize_address
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.listed import MismatchError
+from b2ct.discover.profiles import SiteNode
 from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
 from b2ct.model import BMC_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
@@ -81,7 +82,7 @@ def vacant_by_bmc(
 
 
 def fencing_entries(
-    site: Site, record: ServerRecord, copied_name: str, name: str, roles: tuple[Role, ...]
+    site: Site, record: ServerRecord, copied: SiteNode, name: str, roles: tuple[Role, ...]
 ) -> dict[str, Any]:
     """Return a new node's ``fence`` and BMC (``board``) entries, adapted from the copied node.
 
@@ -89,9 +90,12 @@ def fencing_entries(
     cluster member that would have no fence device is an error.
     """
     bmc = bmc_host(record.board)
+    copied_name = copied.name
     copied_node = site.nodes[copied_name]
-    devices = _fence_devices(site, copied_name, name, bmc)
-    inherited = site.hardware[copied_node.hardware].fence if copied_node.hardware else ()
+    devices = _fence_devices(site, merged_hardware(site, copied_node).fence, copied_name, name, bmc)
+    inherited = site.hardware[copied.hardware].fence if copied.hardware else ()
+    if inherited and not copied_node.fence and copied.hardware != copied_node.hardware:
+        devices = _fence_devices(site, inherited, copied_name, name, bmc)
     if not devices and not inherited and _must_be_fenced(site, roles):
         raise _no_fencing_error(site, record, copied_name, name)
     entries: dict[str, Any] = {}
@@ -127,7 +131,7 @@ def _must_be_fenced(site: Site, roles: tuple[Role, ...]) -> bool:
 
 
 def _fence_devices(
-    site: Site, copied_node: str, node_name: str, bmc: str
+    site: Site, devices: Sequence[FenceDevice], copied_node: str, node_name: str, bmc: str
 ) -> tuple[FenceDevice, ...]:
     """Return the copied node's fence devices, adapted for the new node ``node_name``.
 
@@ -135,7 +139,7 @@ def _fence_devices(
     name of the new server's BMC; empty if unknown.
     """
     levels: list[list[FenceDevice | None]] = []
-    for device in merged_hardware(site, site.nodes[copied_node]).fence:
+    for device in devices:
         if not device.with_previous:
             levels.append([])
         levels[-1].append(_adapt_device(device, site, copied_node, node_name, bmc))
@@ -211,6 +215,8 @@ def fencing_notes(
     old_site: Site, new_site: Site, servers: Mapping[str, ServerRecord], file: str
 ) -> Iterator[Note]:
     """Yield notes on the fencing and cluster membership that the admin must still set up."""
+    common_agents = _common_agents(old_site)
+    members = set(new_site.cluster_nodes)
     for node_name, server in servers.items():
         node = new_site.resolved[node_name]
         bmc = bmc_host(server.board)
@@ -223,18 +229,20 @@ def fencing_notes(
             hint = f"make sure that it is the same, or give --board {server.number}=ADDRESS"
             yield Note(file, 0, message, hint)
         if node_name not in old_site.nodes:
-            for agent in _missing_agents(node, old_site):
+            own_agents = {device.agent for device in node.fence}
+            for agent in sorted(common_agents.get(node.roles, set()) - own_agents):
                 message = f"{node_name} has no {agent}, unlike the other nodes of its roles"
                 yield Note(file, 0, message, "add that device with its own outlet to its fence:")
         is_new_hypervisor = node_name not in old_site.nodes and Role.HYPERVISOR in node.roles
-        if is_new_hypervisor and new_site.cluster_nodes and node_name not in new_site.cluster_nodes:
+        if is_new_hypervisor and members and node_name not in members:
             message = f"{node_name} is not a member of the cluster"
             yield Note(file, 0, message, "to give it the SAN, add it to cluster.nodes")
 
 
-def _missing_agents(node: ResolvedNode, site: Site) -> list[str]:
-    """Return the fence agents that all nodes with the same roles have, but this node lacks."""
-    peers = [peer for peer in site.resolved.values() if peer.roles == node.roles]
-    agents = [{device.agent for device in peer.fence} for peer in peers]
-    common = set.intersection(*agents) if agents else set()
-    return sorted(common - {device.agent for device in node.fence})
+def _common_agents(site: Site) -> dict[tuple[Role, ...], set[str]]:
+    """Return the fence agents that all nodes with the same roles have, by those roles."""
+    common: dict[tuple[Role, ...], set[str]] = {}
+    for node in site.resolved.values():
+        agents = {device.agent for device in node.fence}
+        common[node.roles] = common.get(node.roles, agents) & agents
+    return common

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import re
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -11,8 +10,9 @@ from typing import Any, Final
 from b2ct.discover import disks
 from b2ct.discover.choices import Questions
 from b2ct.discover.listed import MismatchError
+from b2ct.discover.profiles import SiteNode, profile_name
 from b2ct.discover.record import RecordedDisk, ServerRecord
-from b2ct.model import Disk, Erase, ResolvedNode, Site
+from b2ct.model import Disk, Erase, Site
 from b2ct.model.nodes.storage import Drive
 
 #: The hardware settings that a node can have itself, instead of in a ``hardware`` entry.
@@ -39,16 +39,16 @@ class HardwarePlanner:
         self._replaced_nodes: set[str] = set()
 
     def for_new_node(
-        self, record: ServerRecord, copied_node: ResolvedNode
+        self, record: ServerRecord, copied_node: SiteNode
     ) -> tuple[dict[str, Any], Erase | None]:
         """Return a new node's entries for hardware, release and disks, and its erase consent.
 
         It shares the copied node's ``hardware`` entry if its system disk can be selected with it,
         and otherwise gets a new entry.
         """
-        raw_node = self.raw_site["nodes"][copied_node.name]
+        raw_node = copied_node.written
         node_disk = self._ask_for_named_disk(record, copied_node)
-        hardware = self.site.nodes[copied_node.name].hardware
+        hardware = copied_node.hardware
         overrides = self._own_settings(copied_node, bool(node_disk))
         if not hardware or not (node_disk or self._can_keep_disk(record, copied_node)):
             hardware = self._add_hardware_entry(record, copied_node, has_disk=bool(node_disk))
@@ -72,7 +72,7 @@ class HardwarePlanner:
         return entries, erase
 
     def for_existing_node(
-        self, record: ServerRecord, node: ResolvedNode
+        self, record: ServerRecord, node: SiteNode
     ) -> tuple[dict[str, Any], Erase | None]:
         """Return the entries that change for a node's new server, and its erase consent.
 
@@ -86,8 +86,7 @@ class HardwarePlanner:
         erase: Erase | None = None
         if node.disk and node.disk.erase is not Erase.BLANK:
             erase = node.disk.erase
-        declared = self.site.nodes[name]
-        if not declared.hardware or set(self.raw_site["nodes"][name].get("disk") or ()) - {"erase"}:
+        if not node.hardware or set(node.written.get("disk") or ()) - {"erase"}:
             if node.disk and not _installer_finds(record, node, node.disk):
                 raise MismatchError(
                     f"disk: of {name} does not match its disks; {_describe_disks(record)}",
@@ -97,14 +96,14 @@ class HardwarePlanner:
             # The erase consent was not given for a disk that other servers may be using.
             erase = erase and Erase.BLANK
             entries["disk"] = {**node_disk, "erase": erase.value} if erase else node_disk
-            node = self._with_disk(node, declared.hardware, node_disk)
+            node = self._with_disk(node, node.hardware, node_disk)
         elif not self._can_keep_disk(record, node):
             entries["hardware"] = self._add_hardware_entry(record, node)
             node = self._with_disk(node, entries["hardware"], {})
         _check_extra_disks(record, node)
         return entries, erase
 
-    def _can_keep_disk(self, record: ServerRecord, node: ResolvedNode) -> bool:
+    def _can_keep_disk(self, record: ServerRecord, node: SiteNode) -> bool:
         """Return whether the node's selector suits the server, and ``--disk`` names no other."""
         return self._disk_option is None and _selector_fits(record, node, node.disk)
 
@@ -129,8 +128,8 @@ class HardwarePlanner:
         return erase if self.questions.ask(record, question, options, 0) else Erase.BLANK
 
     def _with_disk(
-        self, node: ResolvedNode, hardware_name: str, node_disk: Mapping[str, Any]
-    ) -> ResolvedNode:
+        self, node: SiteNode, hardware_name: str, node_disk: Mapping[str, Any]
+    ) -> SiteNode:
         """Return a copy of the node with the system disk that is planned for it.
 
         That is ``node_disk`` if it selects a disk (``erase`` alone does not), and otherwise the
@@ -139,19 +138,19 @@ class HardwarePlanner:
         disk = node_disk if set(node_disk) - {"erase"} else self._entry(hardware_name).get("disk")
         return replace(node, disk=Disk.model_validate(disk)) if disk else node
 
-    def _own_settings(self, copied_node: ResolvedNode, has_disk: bool) -> dict[str, Any]:
+    def _own_settings(self, copied_node: SiteNode, has_disk: bool) -> dict[str, Any]:
         """Return the hardware settings that the copied node has on top of its ``hardware`` entry.
 
         ``disk`` is omitted if the new node names its own disk (``has_disk``).
         """
-        raw_node = self.raw_site["nodes"][copied_node.name]
+        raw_node = copied_node.written
         overrides = {key: raw_node[key] for key in _HARDWARE_KEYS if raw_node.get(key)}
         if has_disk or set(overrides.get("disk", ())) == {"erase"}:
             overrides.pop("disk", None)  # an erase consent alone does not describe hardware
         return overrides
 
     def _add_hardware_entry(
-        self, record: ServerRecord, copied_node: ResolvedNode, *, has_disk: bool = False
+        self, record: ServerRecord, copied_node: SiteNode, *, has_disk: bool = False
     ) -> str:
         """Add a ``hardware`` entry based on the copied node's, and return its name.
 
@@ -159,7 +158,7 @@ class HardwarePlanner:
         node names its disk itself. An equal entry from this run is reused.
         """
         overrides = self._own_settings(copied_node, has_disk)
-        copied_hardware = self.site.nodes[copied_node.name].hardware
+        copied_hardware = copied_node.hardware
         entry = dict(self.raw_site["hardware"][copied_hardware]) if copied_hardware else {}
         for section, value in overrides.items():
             if section == "nics":
@@ -183,7 +182,7 @@ class HardwarePlanner:
         self.added[name] = entry
         return name
 
-    def _selector_from_option(self, copied_node: ResolvedNode) -> dict[str, Any] | None:
+    def _selector_from_option(self, copied_node: SiteNode) -> dict[str, Any] | None:
         """Return the disk selector for the value of ``--disk``; None without that option."""
         if self._disk_option is None:
             return None
@@ -195,9 +194,7 @@ class HardwarePlanner:
             )
         return selector
 
-    def _ask_for_named_disk(
-        self, record: ServerRecord, copied_node: ResolvedNode
-    ) -> dict[str, Any]:
+    def _ask_for_named_disk(self, record: ServerRecord, copied_node: SiteNode) -> dict[str, Any]:
         """Ask which of the possibly shared disks is the system disk, if no generic rule fits.
 
         The installer uses a disk that other servers may share only if site.yml names it. Return a
@@ -240,7 +237,7 @@ class HardwarePlanner:
         return dict(disks.selector_naming("serial", chosen_disks, copied_node.disk))
 
     def _choose_system_disk(
-        self, record: ServerRecord, copied_node: ResolvedNode, old_selector: Mapping[str, Any]
+        self, record: ServerRecord, copied_node: SiteNode, old_selector: Mapping[str, Any]
     ) -> dict[str, Any]:
         """Return a selector for the system disk that suits this server and identical ones.
 
@@ -295,9 +292,9 @@ class HardwarePlanner:
             hint,
         )
 
-    def _copy_extra_disks(self, copied_node: ResolvedNode) -> dict[str, Any]:
+    def _copy_extra_disks(self, copied_node: SiteNode) -> dict[str, Any]:
         """Return the copied node's ``disks`` entries, without any consent to erase them."""
-        extra_disks = dict(self.raw_site["nodes"][copied_node.name].get("disks") or {})
+        extra_disks = dict(copied_node.written.get("disks") or {})
         for disk_name, disk in copied_node.disks.items():
             if not disks.is_generic_selector(disk):
                 raise MismatchError(
@@ -313,7 +310,7 @@ class HardwarePlanner:
 
 
 def _usable_disks_by_kind(
-    record: ServerRecord, node: ResolvedNode, desired_disk: Disk | None, needed_count: int
+    record: ServerRecord, node: SiteNode, desired_disk: Disk | None, needed_count: int
 ) -> dict[str, list[RecordedDisk]]:
     """Group the possible system disks by type and size, smallest first; omit too small groups."""
     named_drives: list[Drive] = []
@@ -328,7 +325,7 @@ def _usable_disks_by_kind(
     return {kind: group for kind, group in by_kind.items() if len(group) >= needed_count}
 
 
-def _selector_fits(record: ServerRecord, node: ResolvedNode, disk: Disk | None) -> bool:
+def _selector_fits(record: ServerRecord, node: SiteNode, disk: Disk | None) -> bool:
     """Return whether a system disk selector works for this server and for identical ones.
 
     It must find its disks here, and must not name a particular drive, as a serial number does.
@@ -340,7 +337,7 @@ def _selector_fits(record: ServerRecord, node: ResolvedNode, disk: Disk | None) 
     )
 
 
-def _check_extra_disks(record: ServerRecord, node: ResolvedNode) -> None:
+def _check_extra_disks(record: ServerRecord, node: SiteNode) -> None:
     """Refuse a server on which the installer would not find the node's extra ``disks``."""
     for disk_name, disk in node.disks.items():
         other_disks = [other for name, other in node.disks.items() if name != disk_name]
@@ -354,8 +351,7 @@ def _check_extra_disks(record: ServerRecord, node: ResolvedNode) -> None:
 
 def _new_hardware_name(model: str, used_names: Container[str]) -> str:
     """Return an unused name for a ``hardware`` entry, such as ``proliant_dl380_gen10``."""
-    slug = re.sub(r"[^a-z0-9]+", "_", model.lower()).strip("_")[:28].rstrip("_")
-    name = slug if slug[:1].isalpha() else f"server_{slug}".rstrip("_")
+    name = profile_name(model)
     numbered_names = (f"{name}_{suffix}" for suffix in itertools.count(2))
     return next(
         candidate
@@ -364,13 +360,13 @@ def _new_hardware_name(model: str, used_names: Container[str]) -> str:
     )
 
 
-def _min_system_disk_size(node: ResolvedNode) -> int:
+def _min_system_disk_size(node: SiteNode) -> int:
     """Return the total size of the fixed-size volumes on a node's system disk."""
     system_group = node.groups[0]
     return sum(volume.size for volume in system_group.volumes.values() if volume.size != "rest")
 
 
-def _installer_finds(record: ServerRecord, node: ResolvedNode, disk: Disk) -> bool:
+def _installer_finds(record: ServerRecord, node: SiteNode, disk: Disk) -> bool:
     """Return whether the installer will find this system disk, large enough for the node."""
     return disks.installer_finds(record, disk, node.disks.values(), _min_system_disk_size(node))
 

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
-from b2ct.check.networks.leases import held_addresses
 from b2ct.check.networks.networks import Address, ip_configs_of
-from b2ct.discover.compare import Finding
 from b2ct.discover.headers import is_generic_nic_name, port_number
 from b2ct.discover.record import ListedServer, ServerRecord
-from b2ct.errors import Note
 from b2ct.model import Node, ResolvedNode, Site, as_addresses
 
 
@@ -43,6 +40,7 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
             candidates = [
                 name for name, port in nics_with_ports if nic in (f"eno{port}", f"em{port}")
             ]
+            candidates = [name for name in candidates if name in server.macs] or candidates
         if (
             not candidates
             and len(listed_nics) == len(node.used_nics) == 1
@@ -53,17 +51,21 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
         if len(candidates) != 1:
             raise MismatchError(
                 f"the list does not say which NIC is {nic} of site.yml;"
-                f" it has {', '.join(listed_nics)}",
+                f" it has {', '.join(server.nic_labels.values())}",
                 f"say so with --column 'HEADER={nic}', or copy another node with --like",
             )
         if candidates[0] not in server.macs:
-            raise MismatchError(f"{candidates[0]} is empty", f"enter the MAC address of {nic}")
+            label = server.nic_labels[candidates[0]]
+            raise MismatchError(f"{label} is empty", f"enter the MAC address of {nic}")
         macs[nic] = server.macs[candidates[0]]
     return macs
 
 
 def listed_addresses(
-    server: ServerRecord, copied_node: ResolvedNode, site: Site, bmc_ips: Container[Address]
+    server: ServerRecord,
+    copied_node: ResolvedNode,
+    held: Container[Address],
+    bmc_ips: Container[Address],
 ) -> dict[str, dict[int, str]]:
     """Return the addresses that a list gives a new node, by network and IP version.
 
@@ -82,9 +84,9 @@ def listed_addresses(
         if len(networks) != 1:
             network_count = "several networks" if networks else "no network"
             raise MismatchError(
-                f"{address} is on {network_count} of the copied node, {copied_node.name}", hint
+                f"{address} is on {network_count} of {copied_node.name} in site.yml", hint
             )
-        if address in held_addresses(site):
+        if address in held:
             raise MismatchError(f"{address} is in use in site.yml", hint)
         if address in bmc_ips:
             raise MismatchError(f"{address} is the address of a BMC", hint)
@@ -94,34 +96,47 @@ def listed_addresses(
     return by_network
 
 
-def is_compatible(server: ServerRecord, node: Node) -> bool:
-    """Return whether a server can be this node: no listed role or address contradicts it."""
-    return not isinstance(server, ListedServer) or not any(_mismatches(server, node))
+def fixed_addresses(node: Node) -> set[Address]:
+    """Return the static addresses of a node."""
+    settings = map(as_addresses, node.addresses.values())
+    return {address for setting in settings for address in setting.fixed.values()}
 
 
-def difference_notes(finding: Finding, node_name: str, site: Site) -> Iterator[Note]:
-    """Yield a note for each listed name, role or address that differs from site.yml.
-
-    ``b2ct discover`` does not change these settings of an existing node.
-    """
-    server = finding.record
-    if isinstance(server, ListedServer) and node_name in site.nodes:
-        name_differs = finding.node and server.node not in (None, node_name)
-        name_difference = [f"the name {server.node}"] if name_differs else []
-        for difference in (*name_difference, *_mismatches(server, site.nodes[node_name])):
-            message = f"the list gives {node_name} {difference}, which site.yml does not"
-            yield Note(server.file, server.line, message, "if the list is right, edit site.yml")
-
-
-def _mismatches(server: ListedServer, node: Node) -> Iterator[str]:
-    """Yield a phrase for the listed roles and each listed address that the node lacks."""
-    if server.roles and set(server.roles) != set(node.roles):
+def differences(server: ServerRecord, name: str, site: Site) -> Iterator[str]:
+    """Yield a phrase for each listed name, role, address and serial number that a node lacks."""
+    if not isinstance(server, ListedServer):
+        return
+    node = site.nodes[name]
+    if server.node not in (None, name):
+        yield f"the name {server.node}"
+    if not set(server.roles) <= set(node.roles):
         yield f"the role {' and '.join(server.roles)}"
-    node_addresses: set[Address] = {
-        address
-        for setting in node.addresses.values()
-        for address in as_addresses(setting).fixed.values()
-    }
-    yield from (
-        f"the address {address}" for address in server.addresses if address not in node_addresses
-    )
+    # A list may say which address DHCP gives to a node.
+    dynamic_subnets = [
+        ip_settings.subnet
+        for link in site.resolved[name].links
+        if link.ipv4 == "dhcp"
+        for ip_settings in ip_configs_of(link.network_name, link.network)
+    ]
+    for address in server.addresses:
+        is_dynamic = any(address in subnet for subnet in dynamic_subnets)
+        if address not in fixed_addresses(node) and not is_dynamic:
+            yield f"the address {address}"
+    if node.serial and server.usable_serial.upper() not in ("", node.serial.upper()):
+        yield f"the serial number {server.serial}"
+
+
+def require_agreement(server: ServerRecord, name: str, site: Site, *, is_known: bool) -> None:
+    """Refuse a listed server that contradicts its node.
+
+    Unless it ``is_known`` by MAC address or serial number, any MAC addresses contradict the node's.
+    """
+    found = list(differences(server, name, site))
+    if isinstance(server, ListedServer) and not is_known and server.macs and site.nodes[name].macs:
+        found.append("other MAC addresses")
+    if found:
+        raise MismatchError(
+            f"this is {name} of site.yml, but the list gives it {' and '.join(found)}",
+            f"correct one of them, or give --node {server.number}={name} to keep that node's name,"
+            " roles and addresses",
+        )

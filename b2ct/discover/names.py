@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import re
 from collections.abc import Container, Iterable, Mapping
 from typing import Any
 
@@ -22,31 +21,36 @@ def listed_roles(record: ServerRecord) -> tuple[Role, ...]:
     return record.roles if isinstance(record, ListedServer) else ()
 
 
-def next_name(copied_name: str, used_names: Iterable[str], reserved_names: Container[str]) -> str:
-    """Return the next free name in the copied node's series, with the same zero padding."""
-    prefix = name_prefix(copied_name)
-    digits = copied_name.removeprefix(prefix)
-    used_numbers = [
-        int(name.removeprefix(prefix))
-        for name in used_names
-        if re.fullmatch(rf"{re.escape(prefix)}\d+", name)
-    ]
-    suffixes = itertools.count(max(used_numbers, default=1) + 1)
-    names = (f"{prefix}{suffix:0{len(digits)}}" for suffix in suffixes)
-    return next(name for name in names if name not in reserved_names)
+class FreeNames:
+    """Continues the name series of the nodes."""
+
+    def __init__(self, used_names: Iterable[str], reserved_names: Container[str]) -> None:
+        self._reserved_names = reserved_names
+        self._highest: dict[str, int] = {}
+        for name in used_names:
+            self.add(name)
+
+    def add(self, name: str) -> None:
+        """Note that a name is used."""
+        prefix = name_prefix(name)
+        number = int(name.removeprefix(prefix) or 1)
+        self._highest[prefix] = max(number, self._highest.get(prefix, 0))
+
+    def after(self, name: str) -> str:
+        """Return the next free name in the series of a name, with the same zero padding."""
+        prefix = name_prefix(name)
+        width = len(name) - len(prefix)
+        numbers = itertools.count(self._highest.get(prefix, 0) + 1)
+        names = (f"{prefix}{number:0{width}}" for number in numbers)
+        return next(name for name in names if name not in self._reserved_names)
 
 
-def choose_node_to_copy(
-    site: Site,
-    raw_site: Mapping[str, Any],
-    questions: Questions,
-    record: ServerRecord,
-    name: str | None,
-) -> str:
-    """Return the name of the existing node that a new node is copied from.
+def series_to_copy(
+    site: Site, raw_site: Mapping[str, Any], roles: tuple[Role, ...]
+) -> dict[str, tuple[str, int]]:
+    """Return the node to copy and the number of nodes for each name series, by its prefix.
 
-    That is a node of the same name series, or the admin's answer to a prompt. Nodes with the roles
-    that the list gives the server are preferred.
+    If there are nodes with these ``roles``, only they count.
     """
 
     def rank_as_model(name: str) -> tuple[bool, int, bool]:
@@ -56,17 +60,28 @@ def choose_node_to_copy(
         return is_only_control, len(raw_site["nodes"][name]), Role.CONTROL in roles
 
     same_role_nodes = [
-        node_name
-        for node_name, node in site.nodes.items()
-        if set(node.roles) == set(listed_roles(record))
+        node_name for node_name, node in site.nodes.items() if set(node.roles) == set(roles)
     ]
     series: dict[str, list[str]] = {}
     for node in same_role_nodes or site.nodes:
         series.setdefault(name_prefix(node), []).append(node)
-    model_by_prefix = {prefix: min(names, key=rank_as_model) for prefix, names in series.items()}
-    if name is not None and name_prefix(name) in model_by_prefix:
-        return model_by_prefix[name_prefix(name)]
-    candidates = list(model_by_prefix.values())
+    return {prefix: (min(names, key=rank_as_model), len(names)) for prefix, names in series.items()}
+
+
+def choose_node_to_copy(
+    site: Site,
+    series: Mapping[str, tuple[str, int]],
+    questions: Questions,
+    record: ServerRecord,
+    name: str | None,
+) -> str:
+    """Return the name of the existing node that a new node is copied from.
+
+    That is a node of the same name series, or the admin's answer to a prompt.
+    """
+    if name is not None and name_prefix(name) in series:
+        return series[name_prefix(name)][0]
+    candidates = [node for node, _ in series.values()]
     roles = [site.nodes[node].roles for node in candidates]
     options = [
         f"{node} ({', '.join(node_roles)}; hardware {site.nodes[node].hardware or 'of its own'})"
@@ -74,8 +89,8 @@ def choose_node_to_copy(
     ]
     # Suggest the largest series of hypervisors, because a cloud usually grows by hypervisors.
     scores = [
-        (set(node_roles) == {Role.HYPERVISOR}, Role.CONTROL not in node_roles, len(names))
-        for names, node_roles in zip(series.values(), roles, strict=True)
+        (set(node_roles) == {Role.HYPERVISOR}, Role.CONTROL not in node_roles, size)
+        for (_, size), node_roles in zip(series.values(), roles, strict=True)
     ]
     suggested = scores.index(max(scores))
     return candidates[questions.ask(record, "Which node is {} like?", options, suggested)]

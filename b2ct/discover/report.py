@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
+from b2ct.check.report import short_list
 from b2ct.discover.compare import Comparison, Finding
 from b2ct.discover.lists import ServerList
+from b2ct.discover.names import listed_roles
 from b2ct.discover.plan import NodePlan
-from b2ct.discover.record import ServerRecord
+from b2ct.discover.record import ListedServer, ServerRecord
 from b2ct.errors import Note
 from b2ct.inventory import needed_secrets
 from b2ct.model import Site
@@ -35,6 +36,8 @@ class Discovery:
             yield ""
         header = ("no.", "server", "serial number", "NIC", "in site.yml")
         yield table(header, [_table_row(finding, self.plan, self.old_site) for finding in findings])
+        if self.plan.dropped:
+            yield f"Placeholders without a server are removed: {short_list(self.plan.dropped)}."
         yield from map(str, notes)
         serials = {finding.record.serial for finding in findings}
         for serial in sorted(self.comparison.shared & serials):
@@ -60,7 +63,7 @@ def _map_list_nics(
     servers (``plan.placements``) and replaced NICs (``finding.changed``).
     """
     mac_tables = [node.macs for node in site.nodes.values()]
-    mac_tables += [placement.entries["macs"] for placement in plan.placements]
+    mac_tables += [placement.entries.get("macs", {}) for placement in plan.placements]
     for finding in findings:
         mac_tables.append({name: mac for name, (_, mac) in finding.changed.items() if mac})
     site_nic_by_mac: dict[str, str] = {}
@@ -176,7 +179,7 @@ def _describe_placement(record: ServerRecord, plan: NodePlan, old_site: Site) ->
     serials = [drive["serial"] for drive in disk.get("members", [disk]) if "serial" in drive]
     disk_details = f"; disk with serial: {', '.join(serials)}" if serials else ""
     disk_details += f"; erase: {placement.erase}" if placement.erase else ""
-    if not placement.is_new:
+    if "addresses" not in placement.entries:
         old_node = old_site.nodes[placement.node]
         history = "replaced" if old_node.macs or old_node.serial else "which had no MAC address"
         return f"{placement.node}, {history}{disk_details}"
@@ -186,8 +189,20 @@ def _describe_placement(record: ServerRecord, plan: NodePlan, old_site: Site) ->
             addresses += value.values()
         else:
             addresses.append(value)
-    roles = f" ({', '.join(placement.entries['roles'])})" if getattr(record, "roles", ()) else ""
-    return f"new: {', '.join([placement.node, *addresses])}{roles}{disk_details}"
+    description = ", ".join([placement.node, *addresses])
+    if placement.old_name or listed_roles(record):
+        description += f" ({', '.join(placement.entries['roles'])})"
+    if (
+        len(old_site.hardware) > 1
+        and isinstance(record, ListedServer)
+        and "hardware" in placement.entries
+    ):
+        description += f"; hardware {placement.entries['hardware']}"
+    if placement.old_name is None:
+        return f"new: {description}{disk_details}"
+    if placement.old_name == placement.node:
+        return f"{description}{disk_details}"
+    return f"{description}; replaces the placeholder {placement.old_name}{disk_details}"
 
 
 def _finding_as_json(finding: Finding, plan: NodePlan) -> Mapping[str, Any]:
@@ -210,9 +225,8 @@ def _finding_as_json(finding: Finding, plan: NodePlan) -> Mapping[str, Any]:
     }
 
 
-def next_steps(file: Path, old_site: Site, new_site: Site) -> Iterator[str]:
-    """Yield the closing lines: the secrets to add to vault.yml, and the next command."""
-    yield f"\nwrote {file}"
+def secrets_to_add(old_site: Site, new_site: Site) -> Iterator[str]:
+    """Yield a line for each secret in vault.yml that needs entries for the new nodes."""
     old_keys: dict[str, set[str]] = {}
     for secret in needed_secrets(old_site):
         old_keys.setdefault(secret.name, set()).update(secret.keys)
@@ -220,4 +234,3 @@ def next_steps(file: Path, old_site: Site, new_site: Site) -> Iterator[str]:
         new_keys = [f"{key}: …" for key in secret.keys if key not in old_keys.get(secret.name, ())]
         if new_keys:
             yield f"  add to vault.yml: {secret.name}: {{{', '.join(new_keys)}}}"
-    yield f"  next: b2ct usb image {file.parent} --all -o {file.absolute().parent.name}.img"

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from ipaddress import ip_network
-from typing import Any, Final
+from typing import Final
 
 from b2ct.discover.bmc import BMC_COMMENT_PREFIX, addresses_in
 from b2ct.discover.compare import Comparison
+from b2ct.discover.placeholders import NODE_SECTION_KEYS, NODE_VALUE_KEYS
 from b2ct.discover.plan import NodePlan
 from b2ct.discover.record import ServerRecord
-from b2ct.documents.yaml_path import YamlPath
-from b2ct.load.edit import add_entries, remove_entry, replace_value
+from b2ct.load.edit import TextEdit
 from b2ct.model import Site
 
 #: Recorded in the site file, because a later USB key may hold only one server of the chassis.
@@ -34,36 +33,18 @@ def edited_site(text: str, site: Site, plan: NodePlan, comparison: Comparison) -
     get MAC addresses. It is noted in a comment at the end, because a later run may see only one of
     them.
     """
-    placed_nodes = {placement.node for placement in plan.placements}
+    edit = TextEdit(text)
+    placed_nodes = {placement.old_name for placement in plan.placements}
     for name, node in site.nodes.items():
         if node.serial in comparison.shared and (node.macs or name in placed_nodes):
-            text = remove_entry(text, ("nodes", name, "serial"))
+            edit.remove_entry(("nodes", name, "serial"))
     for finding in comparison.findings:
-        new_macs = {
-            nic: new_mac for nic, (_, new_mac) in finding.changed.items() if new_mac is not None
-        }
-        text = _set_values(text, ("nodes", str(finding.node), "macs"), new_macs)
+        if new_macs := {nic: mac for nic, (_, mac) in finding.changed.items() if mac}:
+            edit.set_value(("nodes", str(finding.node), "macs"), new_macs)
     if plan.hardware:
-        text = add_entries(text, ("hardware",), plan.hardware)
-    new_nodes = {
-        placement.node: placement.entries for placement in plan.placements if placement.is_new
-    }
-    comments = {
-        placement.node: _location_comment(placement.record) for placement in plan.placements
-    }
-    if new_nodes:
-        text = add_entries(text, ("nodes",), new_nodes, comments)
-    for placement in plan.placements:
-        if not placement.is_new:
-            path = ("nodes", placement.node)
-            scalar_entries = {
-                key: value
-                for key, value in placement.entries.items()
-                if not isinstance(value, dict)
-            }
-            text = _set_values(text, path, scalar_entries)
-            for key in sorted(placement.entries.keys() - scalar_entries.keys()):
-                text = _set_values(text, (*path, key), placement.entries[key])
+        edit.add_entries(("hardware",), plan.hardware)
+    _edit_nodes(edit, plan)
+    text = edit.result()
     newline = "\r\n" if "\r\n" in text else "\n"
     trailing_comments = [
         f"{_SHARED_SERIAL_COMMENT}{serial}"
@@ -73,8 +54,8 @@ def edited_site(text: str, site: Site, plan: NodePlan, comparison: Comparison) -
     subnets = [ip_network(subnet) for subnet in site.subnets]
     for placement in plan.placements:
         bmc_ips = addresses_in(placement.record.board)
-        if not placement.is_new and any(ip in subnet for ip in bmc_ips for subnet in subnets):
-            trailing_comments.append(f"# {placement.node}: {comments[placement.node]}")
+        if placement.old_name and any(ip in subnet for ip in bmc_ips for subnet in subnets):
+            trailing_comments.append(f"# {placement.node}: {_location_comment(placement.record)}")
     for comment in trailing_comments:
         if not text.endswith(newline):
             text += newline
@@ -82,16 +63,26 @@ def edited_site(text: str, site: Site, plan: NodePlan, comparison: Comparison) -
     return text
 
 
-def _set_values(text: str, path: YamlPath, values: Mapping[str, Any]) -> str:
-    """Return the YAML text with ``values`` replaced in or added to the section at ``path``."""
-    missing = {}
-    for key, value in values.items():
-        edited_text = replace_value(text, (*path, key), value)
-        if edited_text is None:
-            missing[key] = value
-        else:
-            text = edited_text
-    return add_entries(text, path, missing) if missing else text
+def _edit_nodes(edit: TextEdit, plan: NodePlan) -> None:
+    """Add, change and remove the planned nodes, and rename the references to replaced ones."""
+    comments = {
+        placement.node: _location_comment(placement.record) for placement in plan.placements
+    }
+    new_nodes = {}
+    new_names = {}
+    for placement in plan.placements:
+        if placement.old_name is None:
+            new_nodes[placement.node] = placement.entries
+            continue
+        new_names[placement.old_name] = placement.node
+        edit.set_value(("nodes", placement.old_name), placement.entries)
+        for key in placement.removed_keys:
+            edit.remove_entry(("nodes", placement.old_name, key))
+    for name in plan.dropped:
+        edit.remove_entry(("nodes", name))
+    edit.add_entries(("nodes",), new_nodes, comments)
+    new_names = {old: new for old, new in new_names.items() if old != new}
+    edit.rename(new_names, values_of=NODE_VALUE_KEYS, keys_of=NODE_SECTION_KEYS)
 
 
 def _location_comment(record: ServerRecord) -> str:

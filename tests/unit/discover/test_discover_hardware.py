@@ -11,7 +11,7 @@ import yaml
 
 from b2ct.commands import discover as command
 from b2ct.load import load_site
-from b2ct.load.edit import remove_entry
+from b2ct.load.edit import TextEdit
 from b2ct.load.vault import Secrets
 from b2ct.render import render_site
 from tests.support.doubles.fake_server import FakeServer, script
@@ -362,7 +362,9 @@ def test_usb_nics_of_bmcs_in_csv_are_skipped(admin: Admin) -> None:
 )
 def test_remove_entry_handles_block_and_flow_yaml_and_keeps_comments(text: str) -> None:
     """Remove the key ``s`` from the mapping ``n``, whatever its position and line endings."""
-    after = remove_entry(text, ("n", "s"))
+    edit = TextEdit(text)
+    edit.remove_entry(("n", "s"))
+    after = edit.result()
     assert yaml.safe_load(after) == {"n": {"a": 1}, "z": 2}
     assert ("# why" in after) == ("# why" in text)
 

@@ -10,10 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
-from click.testing import CliRunner, Result
 
-from b2ct.cli import main
+from tests.support.sites.discover import Admin
 from tests.support.sites.server_lists import (
     CSV_HEADER,
     MAC_A,
@@ -34,47 +32,6 @@ EXPECTED_NODES = {
     "node4": ("CZ4", {"eno1": MAC_A, "eno2": MAC_B}, "10.20.0.22"),
     "node5": ("CZ5", {"eno1": MAC_C, "eno2": MAC_D}, "10.20.0.23"),
 }
-
-
-class Admin:
-    """An admin who runs `b2ct discover` on server lists, in a folder with a site.yml."""
-
-    def __init__(self) -> None:
-        self.site = Path("site.yml")
-        self.site.write_text(SITE)
-
-    def run(self, content: str | bytes, *options: str, name: str = "list.csv") -> Result:
-        """Write the list to the file ``name``, and run ``b2ct discover --yes`` on it."""
-        Path(name).write_bytes(content.encode() if isinstance(content, str) else content)
-        arguments = ["discover", name, "site.yml", "--yes", *options]
-        return CliRunner().invoke(main, arguments, catch_exceptions=False)
-
-    def changed_nodes(
-        self, content: str | bytes, *options: str, **run_kwargs: str
-    ) -> dict[str, Any]:
-        """Run `b2ct discover` on the list; return the nodes that it adds or changes."""
-        before = yaml.safe_load(self.site.read_text())["nodes"]
-        result = self.run(content, *options, **run_kwargs)
-        assert result.exit_code == 0, result.output
-        self.output = " ".join(result.output.split())
-        after = yaml.safe_load(self.site.read_text())["nodes"]
-        return {
-            node_name: node for node_name, node in after.items() if node != before.get(node_name)
-        }
-
-    def added_nodes(self, content: str | bytes, *options: str, **run_kwargs: str) -> dict[str, Any]:
-        """Run `b2ct discover`; return serial, MACs and address of each new or changed node."""
-        return {
-            node_name: (node.get("serial"), node["macs"], node["addresses"]["service"])
-            for node_name, node in self.changed_nodes(content, *options, **run_kwargs).items()
-        }
-
-    def expect_refusal(self, content: str | bytes, *options: str, **run_kwargs: str) -> str:
-        """Run `b2ct discover`, assert a refusal and an unchanged site, and return stderr."""
-        before = self.site.read_text()
-        result = self.run(content, *options, **run_kwargs)
-        assert (result.exit_code, self.site.read_text()) == (2, before), result.output
-        return " ".join(result.stderr.split())
 
 
 @pytest.fixture
@@ -130,7 +87,7 @@ def test_encoding_separator_and_layout_variants_give_same_nodes(
 
 def test_list_without_file_extension_is_read(admin: Admin) -> None:
     assert admin.added_nodes(SERVERS_CSV, name="export") == EXPECTED_NODES
-    assert admin.output.endswith(f"b2ct usb image . --all -o {Path.cwd().name}.img")
+    assert admin.output.endswith("next: b2ct usb create .")
 
 
 @pytest.mark.parametrize(
@@ -223,8 +180,9 @@ def test_ip_and_role_columns_are_used_and_bmc_password_is_dropped(admin: Admin) 
     assert "columns left out: Gateway IP, iDRAC password" in admin.output
 
 
-def test_existing_node_keeps_address_although_list_gives_another(admin: Admin) -> None:
-    assert admin.changed_nodes("node,ip,eno1\nnode1,10.20.0.99,52:54:00:20:00:21\n") == {}
+def test_node_option_keeps_address_although_list_gives_another(admin: Admin) -> None:
+    content = "node,ip,eno1\nnode1,10.20.0.99,52:54:00:20:00:21\n"
+    assert admin.changed_nodes(content, "--node", "1=node1") == {}
     assert "list.csv:2: note: the list gives node1 the address 10.20.0.99" in admin.output
 
 
@@ -385,7 +343,7 @@ AMBIGUOUS_NIC = "2: the list does not say which NIC is eno1"
             "1: a list with a row for each NIC",
         ),
         "another node's": ("node,eno1\nnode1,52:54:00:20:00:11", "2: node1 has a MAC address or"),
-        "address in use": (f"ip,eno1\n10.20.0.11,{MAC_A}", "2: 10.20.0.11 is in use"),
+        "node's address": (f"ip,eno1\n10.20.0.11,{MAC_A}", "2: this is control1 of site.yml"),
         "other network": (f"ip,eno1\n10.9.0.4,{MAC_A}", "2: 10.9.0.4 is on no network"),
         "bad address": (f"ip,eno1\n10.200.104,{MAC_A}", "2: ip: '10.200.104' is not an IP address"),
         "bad role": (

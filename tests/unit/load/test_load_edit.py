@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import difflib
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
 
-from b2ct.load.edit import add_entries, replace_value
+from b2ct.load.edit import TextEdit
 
 EXAMPLE = Path(__file__).parents[3] / "inventories/example/site.yml"
 NODE = {"roles": ["hypervisor"], "macs": {"eno1": "52:54:00:00:00:01"}}
@@ -52,6 +53,12 @@ SECTIONS = {
     ),
     "letters beyond ASCII": ("# …é€\ns:\n  a: ü\nt: 2\n", "# …é€\ns:\n  a: ü\n  c: {d: 1}\nt: 2\n"),
 }
+
+
+def add_entries(text: str, *arguments: Any) -> str:
+    edit = TextEdit(text)
+    edit.add_entries(*arguments)
+    return edit.result()
 
 
 @pytest.mark.parametrize("case", SECTIONS)
@@ -108,10 +115,16 @@ def test_added_string_is_quoted_so_that_it_round_trips(value: str) -> None:
         assert yaml.safe_load(after)["s"] == {"a": 1, "b": value, "c": [value], "d": {"e": value}}
 
 
-def test_replace_value_changes_only_an_existing_scalar() -> None:
-    """For a missing key or a mapping, ``replace_value`` returns None."""
-    text = 's:\n  macs: {eno1: "52:54:00:00:00:01", eno2: x}  # two\n  at: &at {y: 1}\nt: *at\n'
-    after = replace_value(text, ("s", "macs", "eno1"), "52:54:00:00:00:02")
-    assert after == text.replace("00:01", "00:02")
-    assert replace_value(text, ("s", "macs", "eno3"), "x") is None
-    assert replace_value(text, ("s", "macs"), "x") is None
+def test_changes_at_the_same_place_all_apply() -> None:
+    edit = TextEdit(
+        "r: &r [x]\nnode: &n a  # one\nuser: a\nnodes:\n  a:\n    roles:\n      - x\n    old:\n"
+        "      k: 1\n    also: *r\n    macs:\n      eno1: y"
+    )
+    edit.add_entries(("nodes",), {"c": {"d": 1}})
+    edit.set_value(("nodes", "a"), {"roles": ["y"], "also": [], "macs": {"eno2": "z"}, "e": 2})
+    edit.remove_entry(("nodes", "a", "old"))
+    edit.rename({"a": "b"}, values_of={"node"}, keys_of={"nodes"})
+    assert edit.result() == (
+        "r: &r [x]\nnode: &n b  # one\nuser: a\nnodes:\n  b:\n    roles: [y]\n    also: []\n"
+        "    macs:\n      eno1: y\n      eno2: z\n    e: 2\n  c: {d: 1}\n"
+    )
