@@ -23,7 +23,7 @@ from iso_builder.errors import MediaError
 GROUPS: dict[str, tuple[str, ...]] = {
     "describe": ("new", "check", "vault", "show", "schema"),
     "install": ("kickstart", "base", "image", "iso", "usb", "oemdrv", "install", "discover"),
-    "deploy": ("plan", "deploy", "verify", "prune", "vm"),
+    "deploy": ("up", "plan", "deploy", "verify", "prune", "vm"),
     "operate": (
         *("status", "usage", "idle", "backup", "restore", "update", "upgrade", "node", "evacuate"),
         *("shutdown", "startup", "rotate", "give-up", "user", "ha", "disk", "san", "fence"),

@@ -130,13 +130,11 @@ class InstallOutcome:
         lines = []
         for installation in self.runs:
             name = installation.target.node.name
-            address = installation.target.connection.address
             if installation.result == "installed":
-                lines += [
+                lines.append(
                     f"{name}: installed in {human_time(installation.seconds)}, host key"
-                    f" {installation.host_key}",
-                    f"  accept it: ssh-keygen -R {address}; ssh {address} hostname",
-                ]
+                    f" {installation.host_key}"
+                )
             else:
                 reason = f": {installation.reason}" if installation.reason else ""
                 lines.append(f"{name}: {installation.result}{reason}")

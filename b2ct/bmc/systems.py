@@ -1,10 +1,12 @@
-"""Probe the system at a node's address over SSH: its VMs, and the kickstart that installed it."""
+"""Probe the system at a node's address over SSH: what it is, its VMs, and who installed it."""
 
 from __future__ import annotations
 
 import json
+import os
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from b2ct.remote.connection import CommandTimeoutError, Connection, NodeBackend, NotReachableError
@@ -16,16 +18,23 @@ _PROBE_SCRIPT: Final = in_sections(
         "key": "ssh-keygen -l -f /etc/ssh/ssh_host_ed25519_key.pub 2>/dev/null",
         # List processes, because libvirt may hang while its VMs still run.
         "programs": "cat /proc/[0-9]*/comm 2>/dev/null",
+        "os": "cat /etc/os-release 2>/dev/null",
+        "name": "uname -n",
+        "state": "systemctl is-system-running 2>/dev/null",
+        # The folders of Anaconda and of debian-installer.
+        "installer": "ls -d /run/install /lib/debian-installer.d 2>/dev/null",
+        "b2ct": "ls -d /etc/b2ct 2>/dev/null",
         "end": "",
     }
 )
+_OS_RELEASE_ENTRY: Final = re.compile(r"^(\w+)=[\"']?(.*?)[\"']?$", re.MULTILINE)
 _QEMU_PROCESS: Final = re.compile(r"^(?:qemu-kvm.*|qemu-system.*|kvm)$", re.MULTILINE)
 #: SSH options for a system whose host key is not known yet. ssh uses an option's first value.
 _ANY_HOST_KEY: Final = tuple(
     f"-o{option}"
     for option in (
-        *("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"),
-        *("GlobalKnownHostsFile=/dev/null", "ForwardAgent=no", "ClearAllForwardings=yes"),
+        *("StrictHostKeyChecking=no", "GlobalKnownHostsFile=/dev/null", "UpdateHostKeys=no"),
+        *("ForwardAgent=no", "ClearAllForwardings=yes"),
     )
 )
 
@@ -34,7 +43,8 @@ _ANY_HOST_KEY: Final = tuple(
 class ProbedSystem:
     """The result of probing a system. ``ssh_error`` says why there was no answer.
 
-    ``node`` and ``kickstart`` (a SHA256) are empty unless b2ct installed the system.
+    ``site``, ``node`` and ``kickstart`` (a SHA256) are empty unless b2ct installed the system.
+    ``state`` is systemd's, such as ``starting``.
     """
 
     ssh_error: str = ""
@@ -42,6 +52,12 @@ class ProbedSystem:
     kickstart: str = ""
     vm_count: int = 0
     host_key: str = ""
+    site: str = ""
+    host_name: str = ""
+    os_release: Mapping[str, str] = field(default_factory=dict)
+    state: str = ""
+    is_installer: bool = False
+    has_b2ct_files: bool = False
 
 
 def probe_system(connection: Connection) -> ProbedSystem:
@@ -63,15 +79,32 @@ def probe_system(connection: Connection) -> ProbedSystem:
     try:
         installed = json.loads(outputs.get("installed", ""))
         node, kickstart = str(installed["node"]), str(installed["kickstart_sha256"])
+        site = str(installed.get("site", ""))
     except (ValueError, KeyError, TypeError):
-        node = kickstart = ""
+        site = node = kickstart = ""
     key_match = re.search(r"SHA256:[A-Za-z0-9+/]+", outputs.get("key", ""))
     vm_count = len(_QEMU_PROCESS.findall(outputs["programs"]))
     host_key = key_match[0] if key_match else ""
-    return ProbedSystem(node=node, kickstart=kickstart, vm_count=vm_count, host_key=host_key)
+    return ProbedSystem(
+        node=node,
+        kickstart=kickstart,
+        vm_count=vm_count,
+        host_key=host_key,
+        site=site,
+        host_name=outputs.get("name", "").partition(".")[0],
+        os_release=dict(_OS_RELEASE_ENTRY.findall(outputs.get("os", ""))),
+        state=outputs.get("state", ""),
+        is_installer=bool(outputs.get("installer")),
+        has_b2ct_files=bool(outputs.get("b2ct")),
+    )
 
 
-def probe_with_any_host_key(connection: Connection) -> ProbedSystem:
-    """Probe a system whatever its host key. Send no password, and do not store the key."""
-    options = (*_ANY_HOST_KEY, *connection.options)
-    return probe_system(replace(connection, options=options, become=False, become_password=None))
+def probe_without_sudo(connection: Connection) -> ProbedSystem:
+    """Probe a system as the login user, and send no password."""
+    return probe_system(replace(connection, become=False, become_password=None))
+
+
+def probe_with_any_host_key(connection: Connection, known_hosts: str = os.devnull) -> ProbedSystem:
+    """Probe a system whatever its host key, which is written only to the file ``known_hosts``."""
+    options = (f'-oUserKnownHostsFile="{known_hosts}"', *_ANY_HOST_KEY, *connection.options)
+    return probe_without_sudo(replace(connection, options=options))

@@ -41,16 +41,13 @@ def build_worker_image(
 
 def build_rocci_system(site: Site, mirror: str | None, *, as_json: bool) -> None:
     """Build the root file system for rOCCI-server, and print the archive's path."""
-    from b2ct.image.rocci import build_rocci
+    from b2ct.deploy.images import build_rocci_archive
 
-    with ProgressPrinter(as_json=as_json, unit="%") as progress:
-        archive, updates_error = build_rocci(mirror, progress)
+    archive = build_rocci_archive(mirror, as_json=as_json)
     if as_json:
         print_json({"file": str(archive)})
     else:
         click.echo(f"rOCCI-server: {human_size(archive.stat().st_size)}\n  {archive}")
-    if updates_error:
-        say(f"note: it lacks Debian 11's last security updates:\n{updates_error}")
     if not site.rocci.enabled:
         say("note: site.yml does not enable rocci, so no node will get it")
 

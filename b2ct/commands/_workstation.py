@@ -12,7 +12,7 @@ from iso_builder.programs import require_setpriv
 _PORTABLE_COMMANDS: Final = frozenset(
     {"new", "check", "vault", "show", "schema", "kickstart", "base", "discover", "vpn"}
 )
-_ANSIBLE_COMMANDS: Final = ("deploy", "plan", "rehearse")
+_ANSIBLE_COMMANDS: Final = ("up", "deploy", "plan", "rehearse")
 _PLAYBOOK_COMMAND: Final = "ansible-playbook -i SITE/site.yml b2ct.cloud.site"
 _NON_LINUX_HINTS: Final = {
     "deploy": f"; or run: {_PLAYBOOK_COMMAND}",

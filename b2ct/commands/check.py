@@ -66,12 +66,21 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
       b2ct check torino
       b2ct check inventories/torino/site.yml --json
     """
-    findings = _check_site(site, vault)
-    if as_json:
-        click.echo(json.dumps(_findings_as_json(findings), indent=2, ensure_ascii=False))
-        if findings.problems:
-            click.get_current_context().exit(EXIT_PROBLEMS)
+    if not as_json:
+        checked_site(site, vault)
         return
+    findings = _check_site(site, vault)
+    click.echo(json.dumps(_findings_as_json(findings), indent=2, ensure_ascii=False))
+    if findings.problems:
+        click.get_current_context().exit(EXIT_PROBLEMS)
+
+
+def checked_site(site: Path, vault: VaultOptions) -> LoadedSite:
+    """Check a site's files, print the notes and a summary, and return the site.
+
+    :raises ProblemsError: with every problem.
+    """
+    findings = _check_site(site, vault)
     for note in findings.notes:
         click.echo(str(note))
     if findings.problems:
@@ -83,6 +92,7 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     )
     notes_count = f", {human_count(len(findings.notes), 'note')}" if findings.notes else ""
     click.echo(f"{findings.loaded.path}: {counts}, no problems{notes_count}.")
+    return findings.loaded
 
 
 def _check_site(site: Path, vault: VaultOptions) -> _Findings:

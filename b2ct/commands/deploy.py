@@ -53,7 +53,8 @@ def command(*, dry_run: bool, consent: bool, **options: Any) -> None:  # noqa: A
 
     This is equivalent to ansible-playbook -i SITE/site.yml b2ct.cloud.site, with a progress display
     for each stage and host. Roles that are unchanged since their last run are skipped, unless you
-    pass --full or select their stage. Missing cloud images are downloaded first.
+    pass --full or select their stage. Missing cloud images are downloaded first, and a missing
+    rOCCI archive is built.
 
     Before it changes any node, it compares site.yml with the nodes and with OpenNebula, and refuses
     a new value for a setting that is fixed while in use.
@@ -95,12 +96,14 @@ def deploy(
     as_json: bool = False,
     verbose: int = 0,
     ignored: tuple[str, ...] = (),
+    rerun: str = "",
 ) -> bool:
     """Deploy a site and print the outcome; return whether every node is finished.
 
     ``names`` are the stages to run. Naming any also runs their unchanged roles, as ``full`` does.
     ``ignored`` are the values of ``--ignore-check``. Leftovers are objects that b2ct created and
-    site.yml no longer lists. They are only reported.
+    site.yml no longer lists. They are only reported. ``rerun`` is the command that continues an
+    incomplete run, if that is not ``b2ct deploy``.
     """
     from b2ct.deploy.session import open_session, stages_of
     from b2ct.deploy.view import view
@@ -108,7 +111,7 @@ def deploy(
 
     loaded = read_site(site)
     loaded.refuse_hazards()
-    continue_hint = _continue_hint(site, names, nodes)
+    continue_hint = _continue_hint(site, names, nodes, rerun)
     stages = stages_of(loaded.site, names)
     refuse_unknown_checks(loaded.path, ignored)
     with open_session(
@@ -118,7 +121,7 @@ def deploy(
         login,
         limit=host_pattern(loaded.site, nodes, names),
         verbosity=verbose,
-        images="opennebula" in stages,
+        stages=stages,
     ) as session:
         started_at = time.monotonic()
         log_line = f"Log: {session.log}"
@@ -140,7 +143,7 @@ def deploy(
         if outcome.stopped:
             say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
             remaining_stages = stages[len(outcome.ends) - 1 :] if names else ()
-            say(f"{_continue_hint(site, remaining_stages, nodes)}\n{log_line}")
+            say(f"{_continue_hint(site, remaining_stages, nodes, rerun)}\n{log_line}")
             return False
         if search_result := outcome.leftovers:
             if not as_json:
@@ -173,9 +176,9 @@ _STAGES_HELP = "\n".join(
 command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES_HELP}"
 
 
-def _continue_hint(site: Path, stages: tuple[str, ...], nodes: tuple[str, ...]) -> str:
+def _continue_hint(site: Path, stages: tuple[str, ...], nodes: tuple[str, ...], rerun: str) -> str:
     """Return the hint with the command line that continues an incomplete deploy."""
     argv = ["b2ct", "deploy", str(site), *nodes]
     for stage in stages:
         argv += ["--stage", stage]
-    return f"Continue with: {shlex.join(argv)}"
+    return f"Continue with: {rerun or shlex.join(argv)}"

@@ -9,7 +9,8 @@ import click
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._site import print_report, site_options
-from b2ct.errors import Interrupted
+from b2ct.commands.up import up_command_line
+from b2ct.errors import B2ctError, Interrupted
 from b2ct.load import VaultOptions, load_install_secrets, read_site
 from b2ct.remote.fleet import Login, connection_lookup
 
@@ -33,7 +34,7 @@ from b2ct.remote.fleet import Login, connection_lookup
 )
 @timeout_option(60, "How long to wait for an installed system to come up.")
 @site_options
-@nodes_argument(required=True)
+@nodes_argument()
 def command(
     site: Path,
     *,
@@ -53,6 +54,8 @@ def command(
     new system accepts an ssh login. It then ejects the ISO, even after an error or Ctrl-C. The
     installer erases only what erase: in site.yml allows.
 
+    The default is all nodes, but the consent options need the nodes' names.
+
     No server is touched unless every BMC has a trusted certificate and reports its node's serial
     number or one of its MAC addresses, and no node runs VMs.
 
@@ -61,7 +64,7 @@ def command(
     \b
     Example:
       b2ct install torino node1 node2 --dry-run
-      b2ct install torino node1 node2
+      b2ct install torino
       b2ct install torino node2 --consent --json
     """
     from b2ct.bmc.admit import Consents, admitted_targets
@@ -73,7 +76,10 @@ def command(
     from b2ct.system.process import contained
 
     loaded = read_site(site)
-    selected_nodes = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
+    selected_nodes = choose_nodes(loaded.site, nodes or None)
+    if (consent or consent_to_power_cut) and not nodes:
+        names = " ".join(node.name for node in selected_nodes)
+        raise B2ctError("a consent must name its nodes", f"add those that you mean: {names}")
     secrets = load_install_secrets(site, loaded.site, vault)
     connection_to = connection_lookup(loaded.path, vault, login)
     consents = Consents(consent, consent_to_power_cut)
@@ -91,3 +97,5 @@ def command(
             print_report(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
     if outcome.interrupted:
         raise Interrupted
+    if not as_json:
+        click.echo(f"\nNext step: {up_command_line(site, login, vault)}")

@@ -143,12 +143,7 @@ def _run_step(
     argv = [step, inventory_dir]
     if step == "verify":
         argv += ["--html", str(report)]
-    for vault_id in vault.ids:
-        argv += ["--vault-id", vault_id]
-    for file in vault.password_files:
-        argv += ["--vault-password-file", file]
-    if vault.ask:
-        argv.append("--ask-vault-pass")
+    argv += vault.arguments
     if login.become_password is not None:
         argv.append("-K")
     say(f"\n$ {shlex.join(['b2ct', *argv])}")

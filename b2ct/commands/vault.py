@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from b2ct.commands._editor import run_editor, secret_copy
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions
+from b2ct.load.vault import parse_plaintext
 from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted, variable_files
 from b2ct.load.vault_passwords import VaultKey, editor_setting
 from b2ct.new.vault import initial_vault_text
@@ -84,18 +85,23 @@ def edit(site: Path, vault: VaultOptions) -> None:
 
 @command.command()
 @site_argument
+@click.argument("name", required=False)
 @vault_options
-def view(site: Path, vault: VaultOptions) -> None:
-    """Show the passwords in vault.yml.
+def view(site: Path, name: str | None, vault: VaultOptions) -> None:
+    """Show the passwords in vault.yml, or only the one called NAME.
 
     \b
     Example:
       b2ct vault view torino
+      b2ct vault view torino vault_oneadmin_password
+      b2ct vault view torino vault_admin_passwords.ada
     """
     file = _vault_file(site)
     raw = _read_encrypted(file)
     plaintext = VaultFile(file, raw, _passwords(vault, file)).plaintext()
-    if sys.stdout.isatty():
+    if name is not None:
+        click.echo(_secret_named(name, plaintext, file))
+    elif sys.stdout.isatty():
         click.echo_via_pager(plaintext.decode(errors="replace"))
     else:
         click.echo(plaintext, nl=False)
@@ -164,6 +170,23 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
                 _rekey_variables(other_file, old_key, new_key)
     write_if_unchanged(file, raw, content)
     say(f"encrypted {file} with the new password")
+
+
+def _secret_named(name: str, plaintext: bytes, file: Path) -> str:
+    """Return one value of a decrypted vault. In ``name``, a dot separates nested keys."""
+    document = parse_plaintext(plaintext, file, [name.partition(".")[0]])
+    secrets = dict(_named_values(document.data))
+    if name not in secrets:
+        raise B2ctError(f"{file} has no password {name!r}", f"it has: {', '.join(secrets)}")
+    return secrets[name]
+
+
+def _named_values(data: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
+    if isinstance(data, dict):
+        for key, value in data.items():
+            yield from _named_values(value, (*path, str(key)))
+    elif isinstance(data, str):
+        yield ".".join(path), data
 
 
 def _rekey_variables(file: Path, old_key: VaultKey, new_key: VaultKey) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from b2ct.verify import Report
 
 EXIT_FAILED = 1
+_DEFAULT_JOBS = 8
 
 
 class _VerifyCommand(click.Command):
@@ -96,7 +97,7 @@ def _is_site(argument: object) -> bool:
     "-j",
     "--jobs",
     type=click.IntRange(1, 256),
-    default=8,
+    default=_DEFAULT_JOBS,
     show_default=True,
     help="Number of hosts to check in parallel.",
 )
@@ -104,20 +105,7 @@ def _is_site(argument: object) -> bool:
 @login_options
 @vault_options
 @needs_nodes
-def command(
-    site: Path,
-    *,
-    nodes: tuple[str, ...],
-    only: tuple[str, ...],
-    junit: Path | None,
-    json_file: Path | None,
-    html: Path | None,
-    sign: str | None,
-    jobs: int,
-    quiet: bool,
-    login: Login,
-    vault: VaultOptions,
-) -> None:
+def command(**options: Any) -> None:  # noqa: ANN401 - those of verify_site()
     """Check all services of a site, with testinfra.
 
     NODE is a node or group; the default is all nodes. Each check is one line of the report. A
@@ -143,6 +131,25 @@ def command(
       b2ct verify torino cache1 --only squid
       b2ct verify torino --html torino-accepted.html --sign ada@example.org
     """
+    if not verify_site(**options).good:
+        click.get_current_context().exit(EXIT_FAILED)
+
+
+def verify_site(
+    site: Path,
+    vault: VaultOptions,
+    login: Login,
+    *,
+    nodes: tuple[str, ...] = (),
+    only: tuple[str, ...] = (),
+    junit: Path | None = None,
+    json_file: Path | None = None,
+    html: Path | None = None,
+    sign: str | None = None,
+    jobs: int = _DEFAULT_JOBS,
+    quiet: bool = False,
+) -> Report:
+    """Run the checks, print and write the reports, and return the results."""
     from b2ct import verify
     from b2ct.deploy.locking import warn_of_other_run
     from b2ct.leftovers import sources
@@ -189,8 +196,7 @@ def command(
             click.echo(f"wrote {verify.sign(html, sign)}", err=True)
     if unreachable:
         exit_unreachable(unreachable)
-    if not report.good:
-        click.get_current_context().exit(EXIT_FAILED)
+    return report
 
 
 def _print_report(

@@ -21,7 +21,7 @@ from b2ct.deploy.controller import AnsibleController
 from b2ct.deploy.deployment import Deployment
 from b2ct.deploy.due import Decision
 from b2ct.deploy.hashes import InputHashes, derive_hash_key
-from b2ct.deploy.images import fetch_images
+from b2ct.deploy.images import prepare_images, prepare_rocci
 from b2ct.deploy.locking import locked
 from b2ct.deploy.own_playbooks import folder_digest
 from b2ct.deploy.receipts import Receipts
@@ -35,7 +35,6 @@ from b2ct.leftovers.sources import search_selected
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.load.own_steps import check_playbook
 from b2ct.model import Role, Site
-from b2ct.opennebula.images import images_in_cloud, missing_images
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, SelectedHosts, select_hosts
 from b2ct.remote.hosts import CONTACT_ERRORS, RemoteHosts
@@ -292,15 +291,15 @@ def open_session(
     limit: str | None = None,
     check: bool = False,
     verbosity: int = 0,
-    images: bool = False,
+    stages: Collection[str] = (),
     held: bool = False,
     command: str = "",
 ) -> Iterator[Session]:
     """Lock a site and prepare a session, so that input errors are raised before the run.
 
     ``log_prefix`` starts the name of the log file. ``check`` selects Ansible's check mode, which
-    needs no lock. With ``images``, missing cloud images are downloaded if a control node is among
-    the hosts. ``held`` means that the caller already holds the lock. For ``command``, see
+    needs no lock. The files that ``stages`` need on the workstation are downloaded or built
+    first. ``held`` means that the caller already holds the lock. For ``command``, see
     :func:`locked`.
     """
     selected = select_hosts(loaded.path, limit, vault, login)
@@ -309,12 +308,14 @@ def open_session(
         loaded, vault, login, selected.connection_to, check=check, command=command, by_ansible=True
     )
     with contextlib.nullcontext() if held else site_lock_context:
-        if images and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
-            missing_ids = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
-            if missing_ids:
-                fetch_images(loaded, missing_ids)
-                # Read the inventory again, because it contains the paths of the images.
-                selected = select_hosts(loaded.path, limit, vault, login)
+        has_control = not set(selected.hosts).isdisjoint(loaded.site.with_role(Role.CONTROL))
+        has_new_images = (
+            "opennebula" in stages and has_control and prepare_images(loaded, vault, login)
+        )
+        has_new_rocci = "occi" in stages and prepare_rocci(loaded.site, selected)
+        if has_new_images or has_new_rocci:
+            # Read the inventory again, because it contains the paths of these files.
+            selected = select_hosts(loaded.path, limit, vault, login)
         state_dir = state.state_folder(loaded.path, loaded.site.site.name)
         options = playbook.PlaybookOptions(
             inventory=loaded.path.absolute(),

@@ -31,6 +31,14 @@ class VaultOptions:
     #: The passwords entered at a prompt, by vault ID, so that a command asks for each only once.
     typed: dict[str, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
 
+    @property
+    def arguments(self) -> list[str]:
+        """The options that give these sources to another command."""
+        arguments = [word for vault_id in self.ids for word in ("--vault-id", vault_id)]
+        for file in self.password_files:
+            arguments += ["--vault-password-file", file]
+        return [*arguments, "--ask-vault-pass"] if self.ask else arguments
+
 
 @dataclass(frozen=True)
 class VaultKey:

@@ -239,9 +239,7 @@ class RunningSite:
 
         loaded = read_site(self.loaded.path)
         selected_stages = stages_of(loaded.site, stages)
-        with self._session(
-            loaded, "deploy", nodes, images="opennebula" in selected_stages
-        ) as session:
+        with self._session(loaded, "deploy", nodes, stages=selected_stages) as session:
             progress_view = view(sys.stderr, selected_stages, as_json=False)
             outcome = session.stages(
                 selected_stages, progress_view, full=full, interrupt_message=_RERUN_HINT
@@ -280,18 +278,22 @@ class RunningSite:
 
     @contextlib.contextmanager
     def _session(
-        self, loaded: LoadedSite, log_name: str, nodes: Iterable[str], *, images: bool = False
+        self,
+        loaded: LoadedSite,
+        log_name: str,
+        nodes: Iterable[str],
+        *,
+        stages: Collection[str] = (),
     ) -> Iterator[Session]:
         """Open an Ansible session for some nodes, under the site lock that the caller holds.
 
-        With ``images``, missing cloud images are downloaded first, if a control node is among the
-        nodes.
+        The files that ``stages`` need on the workstation are downloaded or built first.
         """
         from b2ct.deploy.session import open_session
 
         limit = ",".join(nodes) or None
         with open_session(
-            loaded, log_name, self.vault, self.login, limit=limit, images=images, held=True
+            loaded, log_name, self.vault, self.login, limit=limit, stages=stages, held=True
         ) as session:
             say(f"Log: {session.log}")
             restoring = self.job("restore").is_started

@@ -31,6 +31,12 @@ class Login:
     user: str | None = None
     become_password: str | None = field(default=None, repr=False)
 
+    @property
+    def arguments(self) -> list[str]:
+        """The options that give this login to another command."""
+        user = ["--user", self.user] if self.user else []
+        return user if self.become_password is None else [*user, "-K"]
+
 
 @dataclass(frozen=True)
 class Target:

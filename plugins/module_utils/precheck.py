@@ -38,7 +38,7 @@ def find_problems(facts: Mapping[str, Any], required: Mapping[str, Any]) -> list
     module's options.
     """
     return [
-        *_release_problems(facts, required),
+        *release_problems(facts, required),
         *_network_problems(facts),
         *_port_problems(facts, required),
         *_hardware_problems(facts, required),
@@ -69,7 +69,7 @@ def _major_minor(version: str) -> tuple[int, ...]:
     return tuple(int(part) for part in version.split(".")[:2])
 
 
-def _release_problems(
+def release_problems(
     facts: Mapping[str, Any], required: Mapping[str, Any]
 ) -> Iterator[dict[str, str]]:
     """Yield a problem if the node's distribution or major release is not the required one."""

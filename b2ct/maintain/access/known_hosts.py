@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 import subprocess
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
@@ -21,6 +23,8 @@ class HostKeyLookup:
     files: tuple[Path, ...] = ()
     #: Whether ssh refuses a host whose key it does not know.
     strict: bool = False
+    #: The file to which ssh adds a new key; it may not exist yet.
+    user_file: Path | None = None
 
     def has(self, keys: Iterable[str]) -> bool:
         """Return whether any of these host keys is in any of the known_hosts files."""
@@ -44,14 +48,21 @@ def host_key_lookup(connection: Connection) -> HostKeyLookup:
     port = ssh_config["port"]
     file_names = []
     for file_list in (ssh_config["userknownhostsfile"], ssh_config["globalknownhostsfile"]):
-        # ssh prints one name with spaces just like several names, so try both readings.
-        file_names += [file_list, *file_list.split()]
+        # ssh prints one name with spaces just like several names, so try each reading.
+        file_names += [file_list, *file_list.split(), *_split_paths(file_list)]
     files = (Path(name).expanduser() for name in file_names)
+    user_file = _split_paths(ssh_config["userknownhostsfile"])[0]
     return HostKeyLookup(
         ssh_config.get("hostkeyalias") or (host if port == "22" else f"[{host}]:{port}"),
         tuple(dict.fromkeys(file for file in files if file.is_file())),
         ssh_config["stricthostkeychecking"] not in {"false", "accept-new"},
+        None if user_file in {"none", os.devnull} else Path(user_file).expanduser(),
     )
+
+
+def _split_paths(file_list: str) -> list[str]:
+    """Split a list of absolute paths, which may contain spaces."""
+    return re.split(r" (?=[/~])", file_list)
 
 
 def edit_known_hosts(

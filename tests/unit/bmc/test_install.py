@@ -61,7 +61,8 @@ def test_powered_on_unreachable_node_needs_consent_to_power_cut(bmc_site: BmcSit
     bmc_site.bmcs.set_power("node1", "On")
     output = bmc_site.refusal("node1", "--consent")
     assert "No route to host" in output and "add --consent-to-power-cut" in output
-    bmc_site.install("node1", "--consent-to-power-cut")
+    output = bmc_site.install("node1", "--consent-to-power-cut").stdout
+    assert output.splitlines()[-1].startswith(f"Next step: b2ct up {bmc_site.site}")
     assert resets(bmc_site) == ["ForceOff", "On"]
 
 
@@ -83,6 +84,15 @@ def test_erasing_needs_both_erase_setting_and_consent_option(bmc_site: BmcSite) 
     assert "node2: its disks would be erased; if that is right, add --consent" in output
     bmc_site.edit("erase: b2ct", "erase: blank")
     assert "site.yml does not allow erasing its disk" in bmc_site.refusal("node1", *ALL_CONSENTS)
+
+
+def test_whole_site_is_the_default_but_gets_no_consent(bmc_site: BmcSite) -> None:
+    bmc_site.running("node1")
+    output = bmc_site.refusal()
+    assert "node1: it has a running system" in output
+    assert "node2: its disks would be erased" in output
+    for consent in ALL_CONSENTS:
+        assert "a consent must name its nodes" in bmc_site.refusal(consent)
 
 
 def test_unfinished_operation_is_reported_but_does_not_block_install(bmc_site: BmcSite) -> None:

@@ -246,3 +246,13 @@ def test_typed_new_password_must_be_repeated(vault: Path, repeated: str, passwor
     child.expect(pexpect.EOF)
     assert child.wait() == (0 if password == "new" else 2)
     assert ansible_vault(password).decrypt(vault.read_bytes()).decode() == TEXT
+
+
+def test_view_prints_only_the_named_password(site: Path) -> None:
+    text = "vault_pin: '0123'\nvault_admin_passwords: {ada.l: \"it's: mine\"}\n"
+    (site / "vault.yml").write_bytes(ansible_vault().encrypt(text))
+    assert run_vault("view", "torino", "vault_pin").stdout == "0123\n"
+    assert run_vault("view", "torino", "vault_admin_passwords.ada.l").stdout == "it's: mine\n"
+    unknown = run_vault("view", "torino", "pin")
+    assert (unknown.exit_code, "0123" in unknown.output) == (2, False)
+    assert "it has: vault_pin, vault_admin_passwords.ada.l" in unknown.stderr

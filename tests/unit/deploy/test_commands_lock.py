@@ -57,6 +57,7 @@ LOCK_FREE_BY_REASON = {
     "it only makes images and templates, as any user of the cloud may": "vm import, vm export",
     "it only makes an image that site.yml does not name": "image endorse",
     "it only fills caches, as the start of a machine does": "image stage",
+    "it waits without the lock; its deployment takes it": "up",
     "it is urgent, and no deployment undoes it": "user ban",
     "it works on the lab's machines; what it deploys there takes their lock": """
         rehearse, lab cable, lab disk, lab down, lab freeze, lab image, lab inventory,

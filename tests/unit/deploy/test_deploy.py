@@ -344,7 +344,7 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
         raise B2ctError(f"here it would download {ident}")
 
     missing = ("almalinux-9-cloud", "debian-13-cloud", "worker")
-    monkeypatch.setattr("b2ct.deploy.session.missing_images", lambda *_: missing)
+    monkeypatch.setattr("b2ct.deploy.images.missing_images", lambda *_: missing)
     monkeypatch.setattr("b2ct.deploy.images.fetch_image", fetch)
     result = b2ct("deploy")
     assert (result.exit_code, log_files(tmp_path)) == (2, [])
@@ -355,6 +355,28 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
         # The logs of two runs of one process in the same second would have the same name.
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / args[1]))
         assert b2ct("deploy", *args).exit_code == 0
+
+
+def test_rocci_is_built_before_any_stage_if_nobody_has_it(
+    b2ct: Run, site: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The mocked build fails, which stops the deploy before Ansible starts."""
+
+    def build(*_: object) -> None:
+        raise B2ctError("here it would build")
+
+    with (site / "site.yml").open("a") as file:
+        file.write("rocci: {enabled: true, clients: [192.0.2.0/24]}\n")
+    monkeypatch.setattr("b2ct.image.rocci.rocci_system", lambda: None)
+    monkeypatch.setattr("b2ct.image.rocci.build_rocci", build)
+    result = b2ct("deploy")
+    assert (result.exit_code, log_files(tmp_path)) == (2, []), result.output
+    assert "Building rOCCI-server first" in result.output
+    assert "here it would build" in result.output
+    assert b2ct("deploy", "--stage", "cache").exit_code == 0
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "other-state"))
+    monkeypatch.setattr("b2ct.deploy.images._HAS_ROCCI_COMMAND", "true")
+    assert b2ct("deploy", "--stage", "occi").exit_code == 0
 
 
 def test_deploy_still_repairs_site_that_check_command_rejects(

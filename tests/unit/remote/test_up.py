@@ -1,0 +1,304 @@
+"""`b2ct up` with the real ssh, sshd and Ansible. The stages and the checks' results are doubles."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import platform
+import shlex
+import socket
+import subprocess
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from b2ct.bmc.systems import ProbedSystem
+from b2ct.cli import main
+from b2ct.commands._options import refuse_unknown_checks
+from b2ct.errors import B2ctError
+from b2ct.maintain import arrival
+from b2ct.remote.connection import Connection, NodeBackend
+from b2ct.remote.fleet import Target
+from b2ct.verify.model import Check, HostResult, Outcome, Report
+from tests.support.deploy.fixtures import Run
+from tests.support.deploy.workstation import SITE, Node
+from tests.support.waiting import LONG_TIMEOUT_S
+
+pytestmark = pytest.mark.slow
+
+MAJOR = int(platform.freedesktop_os_release()["VERSION_ID"])
+CLOUD = """\
+opennebula:
+  version: "7.4"
+  test_template: small
+  templates: {small: {attributes: {CPU: 1, MEMORY: 512}}}
+"""
+VM_STARTS = Check("node1", "vm", "test_machine_starts", "A VM starts", Outcome.PASSED, 0, 1)
+OTHER_CHECK = replace(VM_STARTS, area="base", name="test_time", title="The clock is right")
+
+
+@dataclass
+class Steps:
+    """Which of the last two steps have run, and the checks that the verification returns."""
+
+    done: list[str] = field(default_factory=list)
+    checks: tuple[Check, ...] = (OTHER_CHECK, VM_STARTS)
+
+
+@pytest.fixture
+def known_hosts(node: Node, tmp_path: Path, site: Path) -> Path:
+    """Return the file for ssh's host keys, which does not exist yet."""
+    file = tmp_path / "dot ssh" / "known hosts"
+    node.ssh_config(tmp_path / "ssh_config", f'UserKnownHostsFile "{file}"\nHashKnownHosts yes')
+    return file
+
+
+@pytest.fixture
+def steps(site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Steps:
+    """Give the site a test template and this host's release, and replace the checks."""
+    steps = Steps()
+    (site / "site.yml").write_text(SITE.replace('opennebula: {version: "7.4"}\n', CLOUD))
+    set_variables(site, precheck_major=MAJOR)
+    monkeypatch.chdir(tmp_path)
+
+    def verify(*_: object) -> Report:
+        steps.done.append("verify")
+        host = HostResult("node1", ("all",), "192.0.2.11", steps.checks)
+        return Report("unit", datetime.now().astimezone(), 1.0, "1", (host,))
+
+    monkeypatch.setattr("b2ct.verify.verify", verify)
+    monkeypatch.setattr("b2ct.verify.find_areas", lambda *_: ())
+    return steps
+
+
+@pytest.fixture
+def up(b2ct: Run, steps: Steps, known_hosts: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
+    """Return a function that runs `b2ct up` as bob, without Ansible."""
+
+    def deploy(*_: object, **__: object) -> bool:
+        steps.done.append("deploy")
+        return True
+
+    monkeypatch.setattr("b2ct.commands.up.deploy", deploy)
+    return lambda *options: b2ct("up", "-u", "bob", *options)
+
+
+def set_variables(site: Path, **variables: object) -> None:
+    file = site / "host_vars/node1/login.yml"
+    file.write_text(json.dumps(json.loads(file.read_text()) | variables))
+
+
+def fingerprint(key: Path) -> str:
+    return subprocess.check_output(["ssh-keygen", "-lf", key], text=True).split()[1]
+
+
+def command_after(label: str, result: Result) -> list[str]:
+    return shlex.split(result.output.partition(label)[2].splitlines()[0])
+
+
+@contextlib.contextmanager
+def installer_running(node: Node, tmp_path: Path) -> Iterator[Callable[[], object]]:
+    """Create Anaconda's folder in the node's own /run; yield the function that removes it."""
+    options = ("-F", str(node.ssh_config(tmp_path / "other_config")))
+    connection = Connection("127.0.0.1", False, "bob", node.port, str(node.key), options)
+    backend = NodeBackend(connection, None, LONG_TIMEOUT_S)
+    assert backend.run("mkdir /run/install").rc == 0
+    try:
+        yield lambda: backend.run("rmdir /run/install")
+    finally:
+        backend.run("rmdir /run/install")
+
+
+@pytest.fixture
+def silent_node(site: Path) -> Iterator[None]:
+    """Point the node at a port of this test that refuses connections."""
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        set_variables(site, ansible_port=closed.getsockname()[1])
+        yield
+
+
+def test_unknown_server_is_accepted_deployed_and_verified(
+    b2ct: Run, steps: Steps, known_hosts: Path, node: Node, scratch: Path, stages: Path
+) -> None:
+    """The network stage fails until the flag exists; the printed command then continues."""
+    for stage, role in (("base", "writer"), ("network", "maker")):
+        play = f"- {{hosts: all, become: true, gather_facts: false, roles: [{role}]}}\n"
+        (stages / f"{stage}.yml").write_text(play)
+    failed = b2ct("up", "-u", "bob", "--consent")
+    assert (failed.exit_code, steps.done) == (1, []), failed.output
+    assert fingerprint(node.folder / "host.pub") in failed.output
+    assert fingerprint(known_hosts) == fingerprint(node.folder / "host.pub")
+    assert (scratch / "node1.conf").exists()
+
+    (scratch / "flag").touch()
+    result = CliRunner().invoke(main, [*command_after("Continue with: b2ct", failed), "--consent"])
+    assert result.exit_code == 0, result.output
+    assert len(known_hosts.read_text().splitlines()) == 1
+    assert "unit is up; a test VM has run.\n  Web interface: https://192.0.2.11\n" in result.stdout
+    assert f"ssh -p {node.port} bob@127.0.0.1 cat /etc/b2ct/tls/ca.pem" in result.stdout
+    assert "A VM starts" in Path(*command_after("Report:", result)).read_text()
+    password = CliRunner().invoke(main, command_after("Password:      b2ct", result)).stdout
+    assert f"vault_oneadmin_password: {password}" in run_vault_view(result).replace('"', "")
+    assert password.strip() not in result.output
+
+
+def run_vault_view(result: Result) -> str:
+    """Return the whole vault, with the printed password command."""
+    arguments = command_after("Password:      b2ct", result)
+    arguments.remove("vault_oneadmin_password")
+    return CliRunner().invoke(main, arguments).stdout
+
+
+def test_script_without_consent_stores_no_key(up: Run, steps: Steps, known_hosts: Path) -> None:
+    result = up()
+    assert (result.exit_code, steps.done, known_hosts.exists()) == (2, [], False), result.output
+    assert "add --consent" in result.stderr
+
+
+@pytest.mark.parametrize("answer", [True, False])
+def test_one_question_decides_on_the_key(
+    answer: bool, up: Run, steps: Steps, known_hosts: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The file's last line has no line end."""
+    known_hosts.parent.mkdir()
+    known_hosts.write_text("# mine")
+    answers = [answer]
+    monkeypatch.setattr("b2ct.commands.up._confirm", lambda _: answers.pop())
+    result = up()
+    lines = known_hosts.read_text().splitlines()
+    expected = (0, ["deploy", "verify"], 2) if answer else (1, [], 1)
+    assert (result.exit_code, steps.done, len(lines)) == expected, result.output
+    assert lines[0] == "# mine"
+
+
+def test_changed_key_is_refused_despite_consent_and_the_remedy_works(
+    up: Run, steps: Steps, known_hosts: Path, node: Node
+) -> None:
+    old_line = f"[127.0.0.1]:{node.port} {(node.folder / 'other0.pub').read_text()}"
+    known_hosts.parent.mkdir()
+    known_hosts.write_text(old_line)
+    result = up("--consent")
+    assert (result.exit_code, steps.done, known_hosts.read_text()) == (2, [], old_line)
+    assert f"has changed to {fingerprint(node.folder / 'host.pub')}" in result.stderr
+    subprocess.run(command_after("run this again: ", result), check=True, capture_output=True)
+    assert up("--consent").exit_code == 0
+
+
+def test_it_waits_until_the_installer_has_ended(
+    up: Run, steps: Steps, node: Node, known_hosts: Path, tmp_path: Path, monkeypatch
+) -> None:
+    with installer_running(node, tmp_path) as end_installer:
+        early = up("--consent", "--timeout", "0.1s")
+        assert (early.exit_code, steps.done, known_hosts.exists()) == (1, [], False), early.output
+        assert "node1: the installer is running" in early.stderr
+        monkeypatch.setattr(arrival, "POLL_INTERVAL_S", 0.1)
+        monkeypatch.setattr(arrival, "say", lambda _: end_installer())
+        assert up("--consent").exit_code == 0
+
+
+def test_old_system_of_another_release_is_not_ready(up: Run, steps: Steps, site: Path) -> None:
+    set_variables(site, precheck_major=MAJOR + 1)
+    result = up("--consent", "--timeout", "0.1s")
+    assert (result.exit_code, steps.done) == (1, [])
+    assert f"not Debian {MAJOR + 1}; hint: reinstall the node" in result.stderr
+
+
+@pytest.mark.usefixtures("silent_node")
+def test_long_work_is_announced_and_done_before_the_servers_answer(
+    up: Run, site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with (site / "site.yml").open("a") as file:
+        file.write("rocci: {enabled: true, clients: [192.0.2.0/24]}\n")
+    work = []
+    monkeypatch.setattr("b2ct.image.rocci.rocci_system", lambda: None)
+    monkeypatch.setattr("b2ct.deploy.images.missing_images", lambda *_: ("debian-13-cloud",))
+    monkeypatch.setattr("b2ct.deploy.images.fetch_image", lambda *_: work.append("image"))
+    monkeypatch.setattr(
+        "b2ct.image.rocci.build_rocci", lambda *_: (work.append("rocci") or tmp_path, "")
+    )
+    result = up("--timeout", "0.1s")
+    assert (result.exit_code, work) == (1, ["image", "rocci"]), result.output
+    assert "Downloading the VM image debian-13-cloud first" in result.stderr
+    assert "Building rOCCI-server first" in result.stderr
+    assert "node1: ssh: connect to host 127.0.0.1" in result.stderr
+    assert command_after("Continue with: ", result)[:5] == [
+        "b2ct",
+        "up",
+        str(site),
+        "--user",
+        "bob",
+    ]
+
+
+@pytest.mark.usefixtures("silent_node")
+def test_silent_servers_do_not_hide_a_failed_build(
+    up: Run, site: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def build(*_: object) -> None:
+        raise B2ctError("mmdebstrap is not installed")
+
+    with (site / "site.yml").open("a") as file:
+        file.write("rocci: {enabled: true, clients: [192.0.2.0/24]}\n")
+    monkeypatch.setattr("b2ct.image.rocci.rocci_system", lambda: None)
+    monkeypatch.setattr("b2ct.image.rocci.build_rocci", build)
+    result = up()
+    assert result.exit_code == 2, result.output
+    assert "cannot build rOCCI-server: mmdebstrap is not installed" in result.stderr
+
+
+@pytest.mark.usefixtures("silent_node")
+def test_ctrl_c_ends_the_wait(up: Run, steps: Steps, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(_: str) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(arrival, "say", interrupt)
+    assert (up().exit_code, steps.done) == (130, [])
+
+
+@pytest.mark.parametrize(
+    ("checks", "fault"),
+    [
+        ((replace(OTHER_CHECK, outcome=Outcome.FAILED), VM_STARTS), "has failed its verification"),
+        ((OTHER_CHECK, replace(VM_STARTS, outcome=Outcome.SKIPPED)), "no test VM has run"),
+        ((OTHER_CHECK, replace(VM_STARTS, accepted_because="no KVM")), "no test VM has run"),
+    ],
+)
+def test_site_is_not_up_without_passed_checks_and_a_vm(
+    checks: tuple[Check, ...], fault: str, up: Run, steps: Steps
+) -> None:
+    steps.checks = checks
+    result = up("--consent", "--html", "report.html")
+    assert result.exit_code == 1, result.output
+    assert f"{fault}: see report.html" in result.stderr
+    assert "is up" not in result.output
+    assert Path("report.html").exists()
+
+
+def test_the_vm_check_exists(tmp_path: Path) -> None:
+    refuse_unknown_checks(tmp_path / "site.yml", (VM_STARTS.ident,))
+
+
+@pytest.mark.parametrize(
+    ("system", "obstacle", "is_foreign"),
+    [
+        (ProbedSystem(site="unit", node="node1"), "", False),
+        (ProbedSystem(site="unit", node="node9", host_name="node1"), "", False),
+        (ProbedSystem(site="unit", node="node2"), "installed as node2 of the site unit", False),
+        (ProbedSystem(site="old", node="node1"), "installed as node1 of the site old", False),
+        (ProbedSystem(site="unit", node="node1", state="starting"), "is starting", False),
+        (ProbedSystem(host_name="node1", has_b2ct_files=True), "", False),
+        (ProbedSystem(host_name="node1"), "", True),
+    ],
+)
+def test_only_the_right_system_is_ready(
+    system: ProbedSystem, obstacle: str, is_foreign: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(arrival, "probe_with_any_host_key", lambda *_: system)
+    [server] = arrival.wait_for_servers("unit", [Target("node1", (), {}, Connection("unused"))], 0)
+    assert server.obstacle.endswith(obstacle)
+    assert (bool(server.obstacle), server.is_foreign) == (bool(obstacle), is_foreign)
