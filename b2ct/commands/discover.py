@@ -13,6 +13,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands import _discover_prompts as prompts
+from b2ct.commands._list_options import list_options
 from b2ct.commands._options import json_option, print_json, site_argument
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import check_text, site_file
@@ -39,23 +40,6 @@ def _number_and_bmc(value: str) -> tuple[int, str]:
     if not server_number.isdecimal() or not bmc_host(address):
         raise ValueError(f"{value!r} is not valid; write number and BMC: 7=10.30.0.23")
     return int(server_number), bmc_host(address)
-
-
-def _parse_column_option(
-    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
-) -> Mapping[str, str]:
-    """Parse values such as ``Service Tag=serial`` into a mapping of columns to meanings.
-
-    A column of the server list is given by its header or its number.
-    """
-    columns: dict[str, str] = {}
-    for value in values:
-        header, _, meaning = (part.strip() for part in value.rpartition("="))
-        if not header or not meaning:
-            raise click.BadParameter(f"{value!r} is not valid; write header and meaning: NIC1=eno1")
-        if columns.setdefault(header, meaning) != meaning:
-            raise click.BadParameter(f"{header!r} is given two meanings")
-    return columns
 
 
 @click.command()
@@ -89,16 +73,7 @@ def _parse_column_option(
     type=check_disk,
     help="Type and size of the install disk, such as 'ssd 480GB'. Default: as on the copied node.",
 )
-@click.option(
-    "--column",
-    "columns",
-    callback=_parse_column_option,
-    multiple=True,
-    metavar="HEADER=MEANING",
-    help="Map a list column, by header or number, to node, serial, model, hardware, address,"
-    " role, board (BMC), card (NIC), mac, ignore, or a NIC name from site.yml. Repeatable.",
-)
-@click.option("--sheet", metavar="NAME", help="Worksheet to read, if several list servers.")
+@list_options
 @click.option("--yes", is_flag=True, help="Accept the suggested values without prompting.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
 @json_option()

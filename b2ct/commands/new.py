@@ -2,52 +2,81 @@
 
 from __future__ import annotations
 
-import shlex
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 import click
 
+from b2ct.commands._discover_prompts import prompt_choice
+from b2ct.commands._list_options import list_options
+from b2ct.commands._media import site_as_argument
+from b2ct.commands._new_prompts import prompt_for_bmc_passwords, prompt_for_missing
 from b2ct.commands._options import Command, site_argument, vault_options
 from b2ct.errors import B2ctError
-from b2ct.inventory.secrets import FENCE_PASSWORDS
-from b2ct.load import SITE_FILE, VaultOptions, load_site
-from b2ct.model import RELEASES, Family
-from b2ct.model.marks import BARE_LETTER
-from b2ct.new.answers import FIELDS, FIRST_ANSWERS, OPTIONS, Answers, check_answers
-from b2ct.new.defaults import WorkstationDefaults, read_defaults
-from b2ct.new.field import Field
-from b2ct.new.vault import CHAP
+from b2ct.load import SITE_FILE, VAULT_FILE, VaultOptions, check_text
+from b2ct.new import report
+from b2ct.new.answers import OPTIONS, check_answers
+from b2ct.new.defaults import read_defaults
+from b2ct.new.field import YES
+from b2ct.new.servers import NO_SERVERS, ONE_UNLISTED_SERVER, Preset, preset_for
 from b2ct.new.vault_password import new_site_vault, stored_password_note
-from b2ct.new.write import write_site
+from b2ct.new.write import refuse_existing, site_text, write_site
 
-#: Only root can open a USB key's device, and sudo does not search the admin's PATH.
-_AS_ROOT = 'sudo "$(command -v b2ct)"'
+
+def _yes_if_given(_ctx: click.Context, _param: click.Parameter, is_given: bool) -> str | None:
+    return YES if is_given else None
 
 
 def _field_options(command: Command) -> Command:
     """Add an option to ``b2ct new`` for each setting of a new site, such as ``--domain``."""
     for field in reversed(list(OPTIONS.values())):
-        option = click.option(field.option, field.key, metavar="TEXT", help=field.help)
+        if field.is_flag:
+            option = click.option(
+                field.option, field.key, is_flag=True, callback=_yes_if_given, help=field.help
+            )
+        else:
+            option = click.option(field.option, field.key, metavar="TEXT", help=field.help)
         command = option(command)
     return command
 
 
 @click.command()
 @site_argument
+@click.option(
+    "--servers",
+    "list_file",
+    type=click.Path(path_type=Path),
+    metavar="LIST",
+    help="CSV or .xlsx file with your servers, as b2ct discover reads it.",
+)
+@list_options
+@click.option("--all-in-one", is_flag=True, help="One server: front-end, hypervisor and Squid.")
 @_field_options
 @click.option("--yes", is_flag=True, help="Use the defaults without prompting.")
 @vault_options
-def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None) -> None:
+def command(
+    site: Path,
+    *,
+    list_file: Path | None,
+    columns: Mapping[str, str],
+    sheet: str | None,
+    all_in_one: bool,
+    yes: bool,
+    vault: VaultOptions,
+    **values: str | None,
+) -> None:
     """Create a commented site.yml for a new site.
 
     SITE is a directory path, or a name for a directory in ./inventories. In a terminal, b2ct
-    prompts for the values that you did not pass as options; press Enter to accept its suggestion.
-    It asks about a bond, a direct HA cable or a SAN once an answer or an option names one.
+    prompts for the values that neither the list nor an option gives; press Enter to accept its
+    suggestion. It asks about a bond, a direct HA cable or a SAN once an answer or an option names
+    one.
 
-    The new file passes b2ct check. Add your servers' MAC addresses or serial numbers to it, by hand
-    or with b2ct discover.
+    With --servers, the nodes get the list's names, roles, addresses, serial numbers, MAC addresses
+    and BMCs, and each model gets a hardware profile. One row gives an all-in-one site, and two
+    control nodes an HA pair. Without roles, the control node is the server that is named like one,
+    or else the first. Without a list, b2ct discover adds your servers later.
 
     b2ct also writes an encrypted vault.yml with random passwords for root, the admin, the boot menu
     and the cloud's services. Unless you supply a vault password, it stores a random one in
@@ -55,7 +84,8 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
 
     \b
     Example:
-      b2ct new torino --release debian-13
+      b2ct new torino --servers servers.csv
+      b2ct new torino --all-in-one --release almalinux-9
       b2ct new torino --controls 2 --boards 10.20.1.11,10.20.1.12 --dns 192.0.2.53,192.0.2.54
       b2ct new torino --domain example.org --ssh-key ~/.ssh/id_rsa.pub --disk 'ssd 480GB' --yes
       b2ct new torino --card eno1,eno2 --bond-mode 802.3ad --disk 'mirror ssd 480GB'
@@ -63,154 +93,55 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
       b2ct new torino --san iscsi --portals 10.40.0.1,10.41.0.1 --san-cards eno2,eno3
     """
     file = site if site.suffix in (".yml", ".yaml") else site / SITE_FILE
-    if file.exists():
-        raise B2ctError(f"{file} already exists", "choose another name, or edit it")
+    refuse_existing(file)
+    is_interactive = not yes and sys.stdin.isatty() and sys.stdout.isatty()
+    if list_file is not None:
+        preset = _read_servers(list_file, columns, sheet, values, is_interactive=is_interactive)
+    elif columns or sheet is not None:
+        raise B2ctError("--column and --sheet are for a list of servers", "add --servers LIST")
+    else:
+        preset = ONE_UNLISTED_SERVER if all_in_one else NO_SERVERS
+    if all_in_one and len(preset.servers) > 1:
+        message = f"--all-in-one: {list_file} has {len(preset.servers)} servers"
+        raise B2ctError(message, "leave this option out")
+    workstation = read_defaults(Path.home())
+    if is_interactive:
+        prompt_for_missing(values, workstation, preset)
     name = file.parent.resolve().name.lower()
-    workstation_defaults = read_defaults(Path.home())
-    if not yes and sys.stdin.isatty() and sys.stdout.isatty():
-        _prompt_for_missing(values, workstation_defaults)
-    answers = check_answers(name, values, workstation_defaults)
-    site_arg = name if file.parent == Path("inventories") / name else shlex.quote(str(site))
-    with new_site_vault(vault, file.parent / "vault.yml") as site_vault:
-        written_files = write_site(answers, file, site_arg, site_vault)
+    answers = check_answers(name, values, workstation, preset)
+    site_arg = site_as_argument(site)
+    text = site_text(answers, file, site_arg)
+    new_site = check_text(text, file)
+    if preset is not NO_SERVERS:
+        click.echo("\n".join(report.summary(answers, values, preset)))
+    passwords = prompt_for_bmc_passwords(new_site) if is_interactive and preset.servers else {}
+    with new_site_vault(vault, file.parent / VAULT_FILE) as site_vault:
+        written_files = write_site(text, new_site, file, site_vault, passwords)
     for path in written_files:
         click.echo(f"wrote {path}")
     if site_vault.stored_file:
         click.echo(stored_password_note(site_vault.stored_file))
-    for note in _default_warnings(answers, values):
+    for note in report.notes(answers, values, preset):
         click.echo(f"note: {note}", err=True)
-    _print_next_steps(written_files, site_arg)
+    click.echo()
+    click.echo("\n".join(report.next_steps(new_site, site_arg, has_bmc_passwords=bool(passwords))))
 
 
-def _prompt_for_missing(
-    values: dict[str, str | None], workstation_defaults: WorkstationDefaults
-) -> None:
-    """Prompt for each setting that no option has given, and store the answers in ``values``.
+def _read_servers(
+    file: Path,
+    columns: Mapping[str, str],
+    sheet: str | None,
+    values: Mapping[str, str | None],
+    *,
+    is_interactive: bool,
+) -> Preset:
+    """Read the admin's list, and show how each column was understood."""
+    from b2ct.discover import describe_columns, read_list
+    from b2ct.discover.new_site import new_site_servers
 
-    A question is repeated until its answer is valid. Options and defaults are validated along the
-    way, because earlier answers decide which later questions apply.
-    """
-    answers = dict(FIRST_ANSWERS)
-    for field in FIELDS:
-        if not field.applies(answers):
-            continue
-        if values[field.key] is None and field.question:
-            for line in field.preface:
-                click.echo(line)
-            suggestion = field.default(workstation_defaults, answers)
-            values.update(_prompt_for_field(field, suggestion, answers))
-        value = values[field.key]
-        try:
-            answers[field.key] = field.check(
-                field.default(workstation_defaults, answers) if value is None else value
-            )
-        # the value came from an option; prompts validate their own input
-        except ValueError as error:
-            message, _, hint = str(error).partition("; ")
-            raise B2ctError(f"{field.option}: {message}", hint) from None
-
-
-def _prompt_for_field(
-    field: Field, suggestion: str, earlier_answers: Mapping[str, str]
-) -> dict[str, str]:
-    """Prompt until the answer is valid, and return it under the field's key.
-
-    One prompt can answer two fields. If ``field.second_word`` names another field, the first word
-    answers this one and the remaining words answer the other. The result then has both keys.
-    """
-
-    def validated(text: str) -> dict[str, str]:
-        """Split the input into the answers to one or two fields, and validate each."""
-        first_word, *other_words = text.replace(",", " ").split() or [""]
-        if not field.second_word or not other_words:
-            return {field.key: _validate_answer(field, text.strip(), earlier_answers)}
-        answer = {field.key: _validate_answer(field, first_word, earlier_answers)}
-        second_answer = _validate_answer(
-            OPTIONS[field.second_word], " ".join(other_words), {**earlier_answers, **answer}
-        )
-        return {**answer, field.second_word: second_answer}
-
-    field_answers: dict[str, str] = click.prompt(
-        field.question, default=suggestion or None, value_proc=validated
-    )
-    return field_answers
-
-
-def _validate_answer(field: Field, text: str, earlier_answers: Mapping[str, str]) -> str:
-    """Return the normalised answer to a prompt, or raise a usage error to ask again.
-
-    An answer is refused if it is malformed, if it conflicts with earlier answers, or if the field
-    applies only to another kind of site (``field.only``).
-    """
-    if field.only is not None and not field.applies(earlier_answers):
-        raise click.UsageError(f"{text!r} is only for {field.only.subject}")
-    try:
-        answer = field.check(text)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-    if conflict := field.conflict({**earlier_answers, field.key: answer}):
-        raise click.UsageError(conflict)
-    return answer
-
-
-def _default_warnings(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
-    """Yield notes on an ambiguous disk size, and on defaults that may not suit the site.
-
-    A size is ambiguous if its unit is a bare letter, as in 480G. ``values`` holds what the admin
-    gave, with None where the default was used.
-    """
-    if size_warning := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
-        message, _hint = size_warning
-        yield f"{message}; the rule at disk: in site.yml has that size"
-    if values["disk"] is None:
-        yield (
-            "without --disk, each server must have exactly one fixed disk of 100GB or more,"
-            " or the installer stops and erases nothing; see disk: in site.yml"
-        )
-    if answers.bmcs and values["boards"] is None:
-        yield (
-            f"without --boards, the HA pair expects its BMCs at"
-            f" {' and '.join(answers.bmcs.values())}; see fence: in site.yml"
-        )
-    if answers.san and values["hypervisor_boards"] is None:
-        yield (
-            "without --hypervisor-boards, the hypervisors' BMCs are expected at"
-            f" {answers.san.bmc_pattern}; see fence: in site.yml"
-        )
-    if answers.san and answers.san.networks and values["san_cards"] is None:
-        nics = ", ".join(network.nic for network in answers.san.networks)
-        yield f"without --san-cards, the hypervisors use {nics} for iSCSI; see attach: in site.yml"
-
-
-def _print_next_steps(written_files: tuple[Path, ...], site_arg: str) -> None:
-    """Print the numbered steps from the new site.yml to a deployed and verified cloud.
-
-    ``written_files`` holds site.yml, followed by vault.yml.
-    """
-    file = shlex.quote(str(written_files[0]))
-    site = load_site(written_files[0])
-    click.echo("\nNext steps:")
-    click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {file}")
-    click.echo(f"  2. See the passwords: b2ct vault view {site_arg}")
-    if site.ha or site.san:
-        click.echo(f"     Put the BMC passwords into {FENCE_PASSWORDS}: b2ct vault edit {site_arg}")
-    if site.san and site.san.iscsi and site.san.iscsi.chap_user:
-        click.echo(f"     Set {CHAP} on the array, or put the array's there.")
-    click.echo(f"  3. Check the site:    b2ct check {site_arg}")
-    click.echo(f"  4. Look at it:        b2ct show {site_arg}")
-    image = f"{site.site.name}.img"
-    image_commands = [f"b2ct usb image {site_arg} --all -o {image}"]
-    # A Debian USB key needs no base ISO: it carries a system image that b2ct builds itself.
-    if RELEASES[site.install.release].family is Family.EL:
-        image_commands.insert(0, f"b2ct base fetch {site.install.release}")
-    click.echo("  5. Create a USB key:  " + f"\n{' ' * 24}".join(image_commands))
-    click.echo(f"                        {_AS_ROOT} usb write {image} /dev/disk/by-id/usb-…")
-    click.echo(
-        "  6. Boot each server from it. It records servers that have no MAC address in site.yml:"
-    )
-    click.echo(f"                        {_AS_ROOT} discover /dev/disk/by-id/usb-… {site_arg}")
-    first_address = next(iter(site.resolved.values())).address
-    click.echo("     Log in to each once, to accept its ssh host key:")
-    click.echo(f"                        ssh {site.site.admins[0].name}@{first_address} hostname")
-    click.echo(f"  7. Set up the cloud:  b2ct deploy {site_arg}")
-    click.echo(f"  8. Check it:          b2ct verify {site_arg}")
+    choose = prompt_choice if is_interactive else None
+    server_list = read_list(file, None, columns, sheet, choose)
+    click.echo("\n".join(describe_columns(server_list)))
+    control_count = {"1": 1, "2": 2}.get(values["controls"] or "")
+    choose_nic = None if values["card"] else choose
+    return preset_for(new_site_servers(server_list.servers, control_count, choose_nic))

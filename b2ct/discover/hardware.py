@@ -10,10 +10,11 @@ from typing import Any, Final
 from b2ct.discover import disks
 from b2ct.discover.choices import Questions
 from b2ct.discover.listed import MismatchError
-from b2ct.discover.profiles import SiteNode, profile_name
+from b2ct.discover.profiles import SiteNode
 from b2ct.discover.record import RecordedDisk, ServerRecord
 from b2ct.model import Disk, Erase, Site
 from b2ct.model.nodes.storage import Drive
+from b2ct.new.nodes import profile_name
 
 #: The hardware settings that a node can have itself, instead of in a ``hardware`` entry.
 _HARDWARE_KEYS: Final = ("nics", "bonds", "attach", "disk", "volumes")

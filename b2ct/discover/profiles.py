@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final
@@ -12,6 +11,7 @@ from b2ct.discover.listed import MismatchError, listed_macs
 from b2ct.discover.record import ListedServer, ServerRecord
 from b2ct.model import Node, ResolvedNode, Role, Site
 from b2ct.model.resolved import resolve_node
+from b2ct.new.nodes import profile_name, slug
 
 #: A node's own settings that describe its kind of server, and so do not fit another profile.
 _PROFILE_BOUND_KEYS: Final = ("nics", "bonds", "attach", "disk")
@@ -26,23 +26,13 @@ class SiteNode(ResolvedNode):
     written: Mapping[str, Any]
 
 
-def profile_name(text: str) -> str:
-    """Return the name of a profile for a model or kind, such as ``proliant_dl380_gen10``."""
-    slug = _slug(text)[:28].rstrip("_")
-    return slug if slug[:1].isalpha() else f"server_{slug}".rstrip("_")
-
-
-def _slug(text: str) -> str:
-    return re.sub(r"[^a-z0-9]+", "_", text.lower()).strip("_")
-
-
 class Profiles:
     """Fits the nodes of a site to the servers that fill or copy them."""
 
     def __init__(self, site: Site, raw_site: Mapping[str, Any]) -> None:
         self._site = site
         self._raw_nodes = raw_site["nodes"]
-        self._by_slug = {_slug(name): name for name in site.hardware}
+        self._by_slug = {slug(name): name for name in site.hardware}
 
     def as_written(self, name: str) -> SiteNode:
         """Return a node as site.yml has it."""
@@ -52,7 +42,7 @@ class Profiles:
         """Return the profile that a cell of the list names, if any."""
         if text in self._site.hardware:
             return text
-        return self._by_slug.get(_slug(text)) or self._by_slug.get(profile_name(text))
+        return self._by_slug.get(slug(text)) or self._by_slug.get(profile_name(text))
 
     def fitted(self, name: str, server: ServerRecord, roles: tuple[Role, ...]) -> SiteNode:
         """Return a node with the profile that a server needs, and the settings for its roles.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
@@ -24,8 +24,16 @@ _FIRST_VM_OFFSET: Final = 10
 _HA_SUBNETS: Final = ("10.21.0.0/24", "172.29.0.0/24", "192.168.221.0/24")
 #: The first hypervisor's offset in a storage subnet, the same as in the service network.
 _FIRST_HYPERVISOR_OFFSET: Final = 21
+#: The prefix length to suggest for addresses without a netmask.
+_USUAL_PREFIX_LENGTH: Final = 24
+#: The keys under which the answers hold the addresses of the admin's servers, and of their BMCs.
+LISTED_ADDRESSES: Final = "listed_addresses"
+LISTED_BMCS: Final = "listed_bmcs"
 #: The keys of the answers that hold addresses of other devices, and of those that hold subnets.
-_ADDRESS_KEYS: Final = ("gateway", "dns", "ntp", "boards", "portals", "hypervisor_boards")
+_ADDRESS_KEYS: Final = (
+    *("gateway", "dns", "ntp", "portals", "vip", "address"),
+    *("boards", "hypervisor_boards", LISTED_ADDRESSES, LISTED_BMCS),
+)
 _SUBNET_KEYS: Final = ("subnet", "ha_subnet", "san_subnets")
 
 
@@ -44,23 +52,6 @@ class VmRange:
 
     def __str__(self) -> str:
         return f"{self.first}-{self.last}"
-
-
-@dataclass(frozen=True)
-class NewNode:
-    """A node of the new site.yml."""
-
-    name: str
-    role: str
-    address: IPv4Address
-
-
-@dataclass(frozen=True)
-class AddressPlan:
-    """The nodes of a new site with their addresses, and the VIP of an HA pair."""
-
-    service_address: IPv4Address | None
-    nodes: tuple[NewNode, ...]
 
 
 def parse_range(text: str) -> VmRange | None:
@@ -82,43 +73,31 @@ def parse_range(text: str) -> VmRange | None:
     return VmRange(first, last)
 
 
-def _plan_nodes(answers: Mapping[str, str], vm_range: VmRange | None) -> AddressPlan | None:
-    """Choose a free address for each node; return None if the subnet has too few.
+def free_addresses(
+    answers: Mapping[str, str], offset: int, taken: Container[IPv4Address] = ()
+) -> Iterator[IPv4Address]:
+    """Yield the unused addresses of the service network from an offset on, wrapping around.
 
-    Control nodes get addresses from .11 on, hypervisors from .21 on. An HA pair also gets a VIP,
-    from .5 on.
+    The caller may add to ``taken`` between two addresses.
     """
     subnet = IPv4Network(answers["subnet"])
-    controls = int(answers["controls"])
-    hypervisors = int(answers["hypervisors"])
-    taken = _used_addresses(answers) | _network_and_broadcast(subnet)
-    free_count = (
-        subnet.num_addresses - sum(candidate in subnet for candidate in taken) - len(vm_range or ())
-    )
-    vip_count = 1 if controls > 1 else 0
-    if free_count < controls + hypervisors + vip_count:
-        return None
+    used = _used_addresses(answers) | _network_and_broadcast(subnet)
+    vm_range = parse_range(answers.get("vm_range", NONE)) or ()
+    for step in range(subnet.num_addresses):
+        address = subnet[(offset + step) % subnet.num_addresses]
+        if address not in used and address not in taken and address not in vm_range:
+            yield address
 
-    def allocate(offset: int) -> IPv4Address:
-        """Take the first free address from an offset on, wrapping around the subnet."""
-        size = subnet.num_addresses
-        address = next(
-            candidate
-            for step in range(size)
-            if (candidate := subnet[(offset + step) % size]) not in taken
-            and (vm_range is None or candidate not in vm_range)
-        )
-        taken.add(address)
-        return address
 
-    service_address = allocate(5) if controls > 1 else None
-    hypervisor_base = max(20, 10 + controls)
-    nodes = []
-    for number in range(1, controls + 1):
-        nodes.append(NewNode(f"control{number}", "control", allocate(10 + number)))
-    for number in range(1, hypervisors + 1):
-        nodes.append(NewNode(f"node{number}", "hypervisor", allocate(hypervisor_base + number)))
-    return AddressPlan(service_address, tuple(nodes))
+def usual_subnet(addresses: Sequence[IPv4Address]) -> str:
+    """Return the /24 that has all these addresses; empty if there is none."""
+    subnets = {IPv4Network((ip, _USUAL_PREFIX_LENGTH), strict=False) for ip in addresses}
+    return str(subnets.pop()) if len(subnets) == 1 else ""
+
+
+def is_host_address(address: IPv4Address, subnet: IPv4Network) -> bool:
+    """Return whether a host on the subnet can have this address."""
+    return address in subnet and address not in _network_and_broadcast(subnet)
 
 
 @dataclass(frozen=True)
@@ -139,8 +118,8 @@ class PrivateNetwork:
 
 
 def private_network(answers: Mapping[str, str]) -> PrivateNetwork | None:
-    """Return a private network if there are hypervisors, but no range for virtual machines."""
-    if parse_range(answers["vm_range"]) is not None or not int(answers["hypervisors"]):
+    """Return a private network if there is no range for virtual machines."""
+    if parse_range(answers["vm_range"]) is not None:
         return None
     for subnet in _PRIVATE_SUBNETS:
         if _is_subnet_free(subnet, answers):
@@ -202,9 +181,21 @@ def gateway_problem(answers: Mapping[str, str]) -> str:
     """Return a message if the gateway is not a host address of the subnet, else ""."""
     subnet = IPv4Network(answers["subnet"])
     gateway = IPv4Address(answers["gateway"])
-    if gateway in subnet and gateway not in _network_and_broadcast(subnet):
-        return ""
-    return f"{gateway} is not a host address of {subnet}; write the address of the router"
+    if not is_host_address(gateway, subnet):
+        return f"{gateway} is not a host address of {subnet}; write the address of the router"
+    if gateway in _used_addresses(answers, (LISTED_ADDRESSES, LISTED_BMCS)):
+        return f"{gateway} belongs to one of the servers; write the address of the router"
+    return ""
+
+
+def taken_address_problem(answers: Mapping[str, str], key: str) -> str:
+    """Return a message if the answer ``key`` is no free address of the subnet, else ""."""
+    subnet = IPv4Network(answers["subnet"])
+    address = IPv4Address(answers[key])
+    is_used = address in _used_addresses(answers, set(_ADDRESS_KEYS) - {key})
+    if is_used or not is_host_address(address, subnet):
+        return f"{address} is not a free address of {subnet}; write one that no other device has"
+    return ""
 
 
 def bmc_address_problem(answers: Mapping[str, str], key: str = "boards") -> str:
@@ -213,7 +204,8 @@ def bmc_address_problem(answers: Mapping[str, str], key: str = "boards") -> str:
     ``key`` is ``boards`` for the HA pair's BMCs, or ``hypervisor_boards``. The latter are asked
     later, so a clash between the two is reported only for them.
     """
-    other_addresses = _used_addresses(answers, set(_ADDRESS_KEYS) - {key, "hypervisor_boards"})
+    own_keys = {key, "hypervisor_boards", LISTED_BMCS, "vip"}
+    other_addresses = _used_addresses(answers, set(_ADDRESS_KEYS) - own_keys)
     conflicts = sorted(
         _used_addresses(answers, (key,))
         & (other_addresses | _network_and_broadcast(IPv4Network(answers["subnet"])))
@@ -236,24 +228,9 @@ def vm_range_problem(answers: Mapping[str, str]) -> str:
         problem = f"{vm_range} is not in {subnet}"
     elif conflicts:
         problem = f"{vm_range} contains {conflicts[0]}, which is not free"
-    elif _plan_nodes(answers, None) and not _plan_nodes(answers, vm_range):
-        problem = f"{vm_range} leaves no addresses for the nodes"
     else:
         return ""
     return f"{problem}; write free addresses, or {NONE}"
-
-
-def require_address_plan(answers: Mapping[str, str]) -> AddressPlan:
-    """Return the nodes and their addresses for the answers.
-
-    :raises ProblemsError: the subnet has too few addresses.
-    """
-    plan = _plan_nodes(answers, parse_range(answers["vm_range"]))
-    if plan is None:
-        count = int(answers["controls"]) + int(answers["hypervisors"])
-        problem = f"{answers['subnet']} has too few addresses for {count} nodes"
-        raise ProblemsError([Problem("--subnet", 0, problem, "give a larger one")])
-    return plan
 
 
 def _network_and_broadcast(subnet: IPv4Network) -> set[IPv4Address]:

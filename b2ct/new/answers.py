@@ -11,44 +11,51 @@ from typing import Final
 from b2ct.check.nodes.general import keyboards, locales
 from b2ct.check.nodes.time_zones import current_time_zone
 from b2ct.errors import Problem, ProblemsError
-from b2ct.model import RELEASES, ReleaseId
+from b2ct.model import RELEASES, Erase, ReleaseId, Role
 from b2ct.model.networks.addresses import Address4, Subnet4
 from b2ct.model.nodes.public_keys import SshKey
 from b2ct.model.nodes.releases import release_hint
 from b2ct.model.types import DomainName, HostName, HostOrAddress, UserName
 from b2ct.new.addresses import (
-    AddressPlan,
+    LISTED_BMCS,
     PrivateNetwork,
     VmRange,
     bmc_address_problem,
+    free_addresses,
     free_ha_subnet,
     gateway_problem,
     overlap_problem,
     parse_range,
     private_network,
-    require_address_plan,
+    taken_address_problem,
     vm_range_problem,
 )
 from b2ct.new.defaults import WorkstationDefaults
 from b2ct.new.disk import MIRROR, ONLY_DISK, check_system_disk, has_space_for_cache
 from b2ct.new.field import (
+    NO,
     NONE,
+    YES,
     AnswerCheck,
     Condition,
     Field,
     answer_values,
     check_user_name,
+    check_yes_or_no,
     fits_type,
     list_of,
     number_between,
     or_none,
 )
 from b2ct.new.nics import NIC_FIELDS, Uplink, check_nic, taken_nic_problem, uplink
+from b2ct.new.nodes import FIRST_CONTROL_OFFSET, Plan, plan_nodes
 from b2ct.new.san import HAS_SAN, SAN_FIELDS, NewSan, new_san
+from b2ct.new.servers import UNLISTED_SERVER, Preset
 from b2ct.shared.suggest import did_you_mean
 from b2ct.text.decoding import decode_text
 
 _MIN_ADDRESSES: Final = 16
+_VIP_OFFSET: Final = 5
 #: The answer for the number of control nodes that makes an HA pair.
 _HA_CONTROL_COUNT: Final = "2"
 _SERVICES: Final = frozenset({"squid", "rocci"})
@@ -91,26 +98,27 @@ class Answers:
     language: str
     uplink: Uplink
     disk: str
-    controls: int
-    #: The BMC address of each node of an HA pair; empty without HA.
-    bmcs: Mapping[str, str]
+    erase: Erase
+    #: The virtual IP of an HA pair; None without HA.
+    vip: IPv4Address | None
     board_user: str
     ha_link: HaLink | None
-    hypervisors: int
     san: NewSan | None
     services: tuple[str, ...]
     vm_range: VmRange | None
     private: PrivateNetwork | None
-    plan: AddressPlan
+    plan: Plan
+    #: The text of each answer, by key.
+    texts: Mapping[str, str]
 
     @property
     def vm_network_name(self) -> str:
-        """The name of the network for VMs; empty without hypervisors.
+        """The name of the network for VMs.
 
         VMs use the service network if they have a range on it, and otherwise the private NAT
         network "machines".
         """
-        return "service" if self.vm_range else "machines" if self.private else ""
+        return "service" if self.vm_range else "machines"
 
 
 def _check_bmc_addresses(text: str) -> str:
@@ -118,7 +126,7 @@ def _check_bmc_addresses(text: str) -> str:
     addresses = list_of(fits_type(HostOrAddress))(text)
     if len(addresses.split()) != 2:
         raise ValueError(
-            f"{text!r} is not two BMC addresses; write that of control1, then of control2"
+            f"{text!r} is not two BMC addresses; write that of each control node, in their order"
         )
     return addresses
 
@@ -195,6 +203,21 @@ def _default_gateway(workstation: WorkstationDefaults, answers: Mapping[str, str
     return str(subnet.network_address + 1)
 
 
+def _first_free(offset: int) -> Callable[[WorkstationDefaults, Mapping[str, str]], str]:
+    """Return a default: the first free address of the service network from an offset on."""
+    return lambda workstation, answers: str(next(free_addresses(answers, offset), ""))
+
+
+def _is_one_server(answers: Mapping[str, str]) -> bool:
+    return (answers["controls"], answers["hypervisors"]) == ("1", "0")
+
+
+def _default_services(workstation: WorkstationDefaults, answers: Mapping[str, str]) -> str:
+    """Return Squid for a single server that has room for it."""
+    has_room = bool(answers["disk"]) and has_space_for_cache(answers["disk"])
+    return "squid" if _is_one_server(answers) and has_room else NONE
+
+
 def _cache_problem(answers: Mapping[str, str]) -> str:
     """Return a message if Squid is selected but the disk is too small for it, else ""."""
     if "squid" not in answer_values(answers, "services") or has_space_for_cache(answers["disk"]):
@@ -208,11 +231,12 @@ _IS_HA_PAIR: Final = Condition(
 _BMC_USER_FIELD: Final = Field(
     "board_user",
     "User name on these BMCs",
-    "For an HA pair or a SAN: user name on the BMCs. Default: b2ct.",
+    "For an HA pair, a SAN or a list with BMCs: user name on the BMCs. Default: b2ct.",
     check_user_name,
     lambda workstation, answers: "b2ct",
     only=replace(_IS_HA_PAIR, subject="an HA pair or a SAN"),
 )
+_HAS_LISTED_BMCS: Final = Condition(lambda answers: LISTED_BMCS in answers, "BMCs", "--servers")
 
 #: The questions in order. A key that appears twice is asked at the first place where it applies.
 FIELDS: Final[tuple[Field, ...]] = (
@@ -296,6 +320,17 @@ FIELDS: Final[tuple[Field, ...]] = (
         _one_of("locale", locales, ".UTF-8"),
         lambda workstation, answers: workstation.language,
     ),
+    Field(
+        "address",
+        "Address of the server",
+        "For --all-in-one: IPv4 address of the server. Default: .11 in the subnet.",
+        fits_type(Address4),
+        _first_free(FIRST_CONTROL_OFFSET),
+        lambda answers: taken_address_problem(answers, "address"),
+        only=Condition(
+            lambda answers: UNLISTED_SERVER in answers, "one server without a list", "--all-in-one"
+        ),
+    ),
     *NIC_FIELDS,
     Field(
         "disk",
@@ -308,6 +343,15 @@ FIELDS: Final[tuple[Field, ...]] = (
         # This default is safe: the installer refuses a server that has several disks.
         lambda workstation, answers: ONLY_DISK,
         preface=(f"For RAID 1 on two disks, begin with '{MIRROR}', as in '{MIRROR} ssd 480GB'.",),
+    ),
+    Field(
+        "used_disks",
+        "Are these disks used, and may the installer erase all that is on them? (yes or no)",
+        "Let the installer erase whatever is on the install disks. By default, it accepts only"
+        " blank disks.",
+        check_yes_or_no,
+        lambda workstation, answers: NO,
+        is_flag=True,
     ),
     Field(
         "controls",
@@ -343,7 +387,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "boards",
-        "BMC addresses of control1 and control2, separated by a comma",
+        "BMC addresses of the two control nodes, separated by a comma",
         "For an HA pair: names or addresses of the two BMCs, separated by a comma. Default:"
         " bmc-control1 and bmc-control2 in the nodes' domain.",
         _check_bmc_addresses,
@@ -358,7 +402,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "hypervisors",
         "Number of hypervisors",
-        "Number of hypervisors.",
+        "Number of hypervisors. With 0, the control nodes run the VMs.",
         number_between(0),
         lambda workstation, answers: FIRST_ANSWERS["hypervisors"],
         preface=("If the KVM hosts share a SAN, add its kind to the number: '4 fc' or '4 iscsi'.",),
@@ -366,6 +410,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     *SAN_FIELDS,
     replace(_BMC_USER_FIELD, only=HAS_SAN),
+    replace(_BMC_USER_FIELD, question="User name on the servers' BMCs", only=_HAS_LISTED_BMCS),
     Field(
         "vm_range",
         "Address range for VMs, which no host or DHCP server uses;"
@@ -378,11 +423,21 @@ FIELDS: Final[tuple[Field, ...]] = (
         vm_range_problem,
     ),
     Field(
+        "vip",
+        "Free address for the HA pair's virtual IP",
+        "For an HA pair: its virtual IP, a free address of the subnet. Default: .5, if free.",
+        fits_type(Address4),
+        _first_free(_VIP_OFFSET),
+        lambda answers: taken_address_problem(answers, "vip"),
+        only=_IS_HA_PAIR,
+    ),
+    Field(
         "services",
         "",
-        "Further services for the control nodes, separated by commas: squid, rocci. Default: none.",
+        "Further services for the control nodes, separated by commas: squid, rocci. Default:"
+        " none. A single server gets squid, unless you give none.",
         or_none(list_of(_one_of("service", lambda: _SERVICES))),
-        lambda workstation, answers: NONE,
+        _default_services,
         _cache_problem,
     ),
 )
@@ -401,7 +456,16 @@ FIRST_ANSWERS: Final[Mapping[str, str]] = {
 }
 
 
-def _missing_option_problem(field: Field) -> Problem:
+def suggestion(
+    field: Field, preset: Preset, workstation: WorkstationDefaults, answers: Mapping[str, str]
+) -> str:
+    """Return the answer that applies unless the admin gives one; "" if there is none."""
+    if field.key in preset.suggested:
+        return preset.suggested[field.key]
+    return field.default(workstation, answers)
+
+
+def _missing_option_problem(field: Field, preset: Preset) -> Problem:
     """Return the problem for a required option that has neither a value nor a default.
 
     If only some sites need the option (``field.only``), the message says which, such as "an HA
@@ -409,6 +473,9 @@ def _missing_option_problem(field: Field) -> Problem:
     """
     if field.only is not None:
         return Problem(field.option, 0, f"is needed for {field.only.subject}", "add this option")
+    if field.key in preset.suggested:
+        message = "is needed, because the list does not give it"
+        return Problem(field.option, 0, message, f"add this option: {field.question}")
     message = "is needed, and this workstation has no value for it"
     return Problem(field.option, 0, message, "add this option")
 
@@ -427,8 +494,19 @@ def _inapplicable_options(fields: Iterable[Field], refused: Collection[str]) -> 
             )
 
 
+def _conflicts(
+    fields: Iterable[Field], answers: Mapping[str, str], preset: Preset
+) -> Iterator[Problem]:
+    """Yield a problem for each answer that contradicts another, at its option or list."""
+    for field in fields:
+        message, _, hint = field.conflict(answers).partition("; ")
+        if message:
+            is_listed = preset.servers and field.key in preset.known
+            yield Problem(preset.servers[0].file if is_listed else field.option, 0, message, hint)
+
+
 def check_answers(
-    name: str, values: Mapping[str, str | None], workstation: WorkstationDefaults
+    name: str, values: Mapping[str, str | None], workstation: WorkstationDefaults, preset: Preset
 ) -> Answers:
     """Validate all answers at once; missing answers get their defaults.
 
@@ -438,7 +516,7 @@ def check_answers(
     :raises ProblemsError: with every answer that is invalid or missing.
     """
     problems: list[Problem] = []
-    answers = dict(FIRST_ANSWERS)
+    answers = {**FIRST_ANSWERS, **preset.known}
 
     def validate(label: str, check: AnswerCheck, text: str) -> str:
         """Return a checked answer; if it is invalid, record the problem and return ""."""
@@ -456,10 +534,17 @@ def check_answers(
             continue
         applicable[field.key] = field
         text = values.get(field.key)
+        if field.key in preset.known:
+            known = preset.known[field.key]
+            if text is not None and validate(field.option, field.check, text) not in ("", known):
+                message = f"{text} contradicts the servers, which give {known}"
+                problems.append(Problem(field.option, 0, message, "leave this option out"))
+            continue
         if text is None:
-            text = field.default(workstation, answers)
+            text = suggestion(field, preset, workstation, answers)
             if not text:
-                problems.append(_missing_option_problem(field))
+                problems.append(_missing_option_problem(field, preset))
+                answers.setdefault(field.key, "")
                 continue
         answer = validate(field.option, field.check, text)
         answers[field.key] = answer or answers.get(field.key, "")
@@ -467,13 +552,14 @@ def check_answers(
         OPTIONS[key] for key in OPTIONS.keys() - applicable if values.get(key) is not None
     ]
     problems += _inapplicable_options(inapplicable, {problem.file for problem in problems})
-    if not problems:
-        for field in applicable.values():
-            message, _, hint = field.conflict(answers).partition("; ")
-            if message:
-                problems.append(Problem(field.option, 0, message, hint))
+    problems = problems or list(_conflicts(applicable.values(), answers, preset))
     if problems:
         raise ProblemsError(problems)
+    if values.get("services") is not None:
+        answers["services"] = _with_implied_squid(answers, workstation)
+    elif any(Role.CACHE in server.roles for server in preset.servers):
+        answers["services"] = "squid"
+    san = new_san(answers)
     return Answers(
         name=site_name,
         domain=answers["domain"],
@@ -489,19 +575,23 @@ def check_answers(
         language=answers["language"],
         uplink=uplink(answers),
         disk=answers["disk"],
-        controls=int(answers["controls"]),
-        bmcs={
-            f"control{index}": address
-            for index, address in enumerate(answers.get("boards", "").split(), 1)
-        },
+        erase=Erase.ANYTHING if answers["used_disks"] == YES else Erase.BLANK,
+        vip=IPv4Address(answers["vip"]) if "vip" in answers else None,
         board_user=answers.get("board_user", ""),
         ha_link=HaLink(answers["ha_card"], IPv4Network(answers["ha_subnet"]))
         if "ha_subnet" in answers
         else None,
-        hypervisors=int(answers["hypervisors"]),
-        san=new_san(answers),
+        san=san,
         services=answer_values(answers, "services"),
         vm_range=parse_range(answers["vm_range"]),
         private=private_network(answers),
-        plan=require_address_plan(answers),
+        plan=plan_nodes(answers, preset.servers, san, has_card=values.get("card") is not None),
+        texts={key: answers[key] for key in applicable},
     )
+
+
+def _with_implied_squid(answers: Mapping[str, str], workstation: WorkstationDefaults) -> str:
+    """Return the admin's services, and the default one unless the admin wants none."""
+    if answers["services"] == NONE or _default_services(workstation, answers) == NONE:
+        return answers["services"]
+    return f"{answers['services']} squid"

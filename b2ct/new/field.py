@@ -16,6 +16,8 @@ AnswerCheck = Callable[[str], str]
 
 #: The answer that leaves an optional part out.
 NONE: Final = "none"
+YES: Final = "yes"
+NO: Final = "no"
 
 
 @dataclass(frozen=True)
@@ -42,6 +44,8 @@ class Field:
     Scripts answer the questions in order, so a new question must depend on an answer that existing
     scripts do not give. At a prompt, that can be a second word, which answers the field named by
     ``second_word``.
+
+    The option of an ``is_flag`` field takes no value, and answers yes.
     """
 
     key: str
@@ -53,6 +57,7 @@ class Field:
     preface: tuple[str, ...] = ()
     only: Condition | None = None
     second_word: str = ""
+    is_flag: bool = False
 
     def applies(self, answers: Mapping[str, str]) -> bool:
         """Return whether this question applies, given the earlier answers."""
@@ -100,7 +105,7 @@ def list_of(check: AnswerCheck) -> AnswerCheck:
 
 def or_none(check: AnswerCheck) -> AnswerCheck:
     """Return a check that accepts ``none`` or ``no``, and otherwise applies ``check``."""
-    return lambda text: NONE if text.lower() in (NONE, "no") else check(text)
+    return lambda text: NONE if text.lower() in (NONE, NO) else check(text)
 
 
 def number_between(minimum: int, maximum: int = 200) -> AnswerCheck:
@@ -112,6 +117,14 @@ def number_between(minimum: int, maximum: int = 200) -> AnswerCheck:
         return str(int(text))
 
     return check
+
+
+def check_yes_or_no(text: str) -> str:
+    """Return ``yes`` or ``no`` for that word or its first letter."""
+    for answer in (YES, NO):
+        if text.lower() in (answer, answer[0]):
+            return answer
+    raise ValueError(f"{text!r} is not valid; write {YES} or {NO}")
 
 
 def check_user_name(text: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 import secrets
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -68,11 +69,13 @@ def initial_vault_text(site_file: Path) -> str:
         return "# site.yml has problems, so its passwords are not listed here. Run: b2ct check\n"
 
 
-def vault_text(site: Site, folder: Path | None = None) -> str:
+def vault_text(
+    site: Site, folder: Path | None = None, bmc_passwords: Mapping[str, str] | None = None
+) -> str:
     """Return the plain text of a new vault, with a random password for each secret of the site.
 
     A secret is written commented out if it is issued elsewhere, or if group_vars or host_vars in
-    the site's ``folder`` may already define it.
+    the site's ``folder`` may already define it. ``bmc_passwords`` are the admin's, by node.
     """
     lines = [
         f"# Passwords of the site {site.site.name}.",
@@ -85,7 +88,12 @@ def vault_text(site: Site, folder: Path | None = None) -> str:
     ]
     for secret in _vault_secrets(site):
         lines.append(f"# For {rule_for(secret.name).purpose}:")
-        if folder is not None and may_be_set_elsewhere(secret, folder):
+        if bmc_passwords and secret.name in (FENCE_PASSWORDS, BMC_PASSWORDS):
+            lines.append(f"{secret.name}:")
+            lines += [
+                f"  {json.dumps(node)}: {json.dumps(bmc_passwords[node])}" for node in secret.keys
+            ]
+        elif folder is not None and may_be_set_elsewhere(secret, folder):
             lines += _commented_out_lines(
                 secret, "Fill it in, unless group_vars or host_vars have it."
             )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Mapping
 from importlib import resources
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -13,10 +14,10 @@ import jinja2
 from b2ct.check.el import lacks_package
 from b2ct.check.nodes.sources import ELREPO
 from b2ct.errors import B2ctError
-from b2ct.load import VAULT_FILE, check_text
+from b2ct.load import VAULT_FILE
 from b2ct.load.edit import to_flow_yaml
 from b2ct.load.vault_passwords import Vault
-from b2ct.model import RELEASES, Family, Release, ReleaseId
+from b2ct.model import RELEASES, Family, Release, ReleaseId, Role, Site
 from b2ct.model.clusters.cluster import CLUSTER_NAME_MAX
 from b2ct.model.opennebula.lines import lines_published_for
 from b2ct.new.answers import Answers
@@ -45,6 +46,7 @@ def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
     environment.filters["yaml"] = to_flow_yaml
     template = resources.files("b2ct.new").joinpath("site.yml.j2").read_text("utf-8")
     release = RELEASES[ReleaseId(answers.release)]
+    controls = [node for node in answers.plan.nodes if Role.CONTROL in node.server.roles]
     return environment.from_string(template).render(
         answers=answers,
         shown=folder_as_typed,
@@ -52,9 +54,13 @@ def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
         label=_volume_label(answers.name),
         image=_FIRST_VM_IMAGE,
         version=lines_published_for(release)[-1],
-        elrepo=ELREPO if answers.bmcs and release.family is Family.EL else "",
+        elrepo=ELREPO if answers.vip and release.family is Family.EL else "",
         disk=disk_lines(answers.disk),
-        replicated=replicated_gib(answers.disk, with_cache="squid" in answers.services),
+        replicated=replicated_gib(
+            answers.disk, with_cache=any(Role.CACHE in node.server.roles for node in controls)
+        ),
+        controls=controls,
+        has_cache=answers.plan.has_role(Role.CACHE),
         cache_gib=CACHE_GIB,
         package_domain=_package_domain(release),
         cluster=_cluster_name(answers.name),
@@ -63,36 +69,35 @@ def site_text(answers: Answers, file: Path, folder_as_typed: str) -> str:
 
 
 def write_site(
-    answers: Answers, file: Path, folder_as_typed: str, vault: Vault | None
+    text: str, site: Site, file: Path, vault: Vault, bmc_passwords: Mapping[str, str]
 ) -> tuple[Path, ...]:
-    """Write the site file, and its vault if a vault password is known; return the written files.
+    """Write the text of a site and its vault; return the written files.
 
     :raises B2ctError: one of the files exists.
     """
     vault_file = file.parent / VAULT_FILE
-    for target in (file, *((vault_file,) if vault else ())):
-        if target.exists() or target.is_symlink():
-            raise B2ctError(f"{target} already exists", "choose another name, or remove it")
-    text = site_text(answers, file, folder_as_typed)
-    site = check_text(text, file)
-    encrypted_vault = vault.encrypt(vault_text(site)) if vault else None
+    refuse_existing(file)
+    encrypted_vault = vault.encrypt(vault_text(site, bmc_passwords=bmc_passwords))
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise B2ctError(
             f"cannot create the folder {file.parent}: {error.strerror}", "choose another place"
         ) from None
-    written = [file]
-    if encrypted_vault is not None:
-        write_if_unchanged(vault_file, None, encrypted_vault, mode=0o600)
-        written.append(vault_file)
+    write_if_unchanged(vault_file, None, encrypted_vault, mode=0o600)
     try:
         write_if_unchanged(file, None, text.encode())
     except MediaError:  # such as a full disk: do not leave a partial site behind
-        if encrypted_vault is not None:
-            vault_file.unlink()
+        vault_file.unlink()
         raise
-    return tuple(written)
+    return file, vault_file
+
+
+def refuse_existing(file: Path) -> None:
+    """Raise an error if the site file or its vault exists."""
+    for target in (file, file.parent / VAULT_FILE):
+        if target.exists() or target.is_symlink():
+            raise B2ctError(f"{target} already exists", "choose another name, or remove it")
 
 
 def _volume_label(name: str) -> str:

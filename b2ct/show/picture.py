@@ -215,10 +215,12 @@ def _node_row(site: Site, node: ResolvedNode) -> NodeRow:
         release=node.release.title,
         hardware=site.nodes[node.name].hardware or "",
         known_by=", ".join(identifiers) or "its installer asks",
-        disk=_describe_disk(node.disk) if node.disk else "none",
+        disk=_describe_disk_and_consent(node.disk) if node.disk else "none",
         slices=_disk_slices(node, node.groups[0]),
         further_disks=tuple(
-            ExtraDisk(f"{group.key}: {_describe_disk(group.disk)}", _disk_slices(node, group))
+            ExtraDisk(
+                f"{group.key}: {_describe_disk_and_consent(group.disk)}", _disk_slices(node, group)
+            )
             for group in node.groups[1:]
             if group.disk
         ),
@@ -249,6 +251,11 @@ def _attachment(node: ResolvedNode, link: Link) -> NetworkAttachment:
     if bond is not None and not link.bridge and not link.vlan:
         interface = f"{link.device} ({'+'.join(bond.members)})"
     return NetworkAttachment(link.network_name, interface, tuple(addresses))
+
+
+def _describe_disk_and_consent(disk: Disk) -> str:
+    """Describe a disk, and what the installer may erase on it."""
+    return f"{_describe_disk(disk)}; erase: {disk.erase}"
 
 
 def _describe_disk(disk: Disk) -> str:

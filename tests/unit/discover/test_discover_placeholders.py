@@ -193,7 +193,6 @@ def test_deployed_all_in_one_site_grows_by_a_hypervisor(
     run_new(admin, "--services", "squid")
     text = admin.site.read_text().partition("  node1:")[0]
     admin.site.write_text(text.replace("[control, cache]", "[control, hypervisor, cache]"))
-    edit(admin, "    attach: {service: {device: eno1}}", "")
     (state_folder(admin.site, "first") / "deploy-1.log").touch()
     nodes = nodes_after(admin, content)
     assert summary(nodes) == f"control1 co+hy+ca 11, {added} hy 12"

@@ -124,9 +124,8 @@ def test_no_output_replaces_a_stored_password() -> None:
 
 
 def test_a_refused_site_leaves_no_password() -> None:
-    SITE.mkdir(parents=True)
-    (SITE / "vault.yml").write_text("somebody's\n")
-    assert run_new("torino", *REQUIRED_OPTIONS).exit_code == 2
+    Path("file").write_text("")
+    assert run_new("file/torino", *REQUIRED_OPTIONS).exit_code == 2
     assert not any(STORE.iterdir())
 
 

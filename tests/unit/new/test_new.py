@@ -60,7 +60,7 @@ def test_new_site_passes_b2ct_check(extra_options: tuple[str, ...]) -> None:
     site = load_site(Path("inventories/torino"))
     assert site.site.name == "torino"
     assert site.site.label == "TORINO"
-    assert "b2ct check torino" in result.output
+    assert result.stdout.endswith("\nNext: b2ct usb create torino\n")
     check_result = CliRunner().invoke(main, ["check", "torino"])
     assert check_result.exit_code == 0, check_result.output
 
@@ -77,13 +77,8 @@ def test_new_site_passes_b2ct_check(extra_options: tuple[str, ...]) -> None:
 def test_new_site_gets_the_newest_opennebula_for_its_os_release(
     release: str, extra_options: tuple[str, ...], version: str
 ) -> None:
-    """Also check the printed next steps, where only EL needs ``b2ct base fetch``."""
-    result = run_new("torino", *REQUIRED_OPTIONS, "--release", release, *extra_options)
+    run_new("torino", *REQUIRED_OPTIONS, "--release", release, *extra_options)
     assert load_site(Path("inventories/torino")).opennebula.version == version
-    assert (f"b2ct base fetch {release}" in result.output) == (release != "debian-13")
-    assert result.output.index('sudo "$(command -v b2ct)" usb write') < result.output.index(
-        "b2ct deploy torino"
-    )
 
 
 def test_new_sites_template_gives_its_guests_no_onegate_token() -> None:
@@ -136,13 +131,6 @@ def test_vm_range_none_puts_vms_on_an_unused_private_subnet(
     assert site.opennebula.templates["debian-13"].attributes["NIC"] == [{"NETWORK": vm_network}]
     assert bridge_of(site, vm_network) == "br-vms"
     assert CliRunner().invoke(main, ["check", "torino"]).exit_code == 0
-
-
-def test_site_without_hypervisors_has_no_vm_networks_images_or_bridges() -> None:
-    assert run_new("torino", *REQUIRED_OPTIONS, "--hypervisors", "0").exit_code == 0
-    site = load_site(Path("inventories/torino"))
-    assert (virtual_networks(site), site.opennebula.images) == ({}, {})
-    assert all(link.bridge is None for node in site.resolved.values() for link in node.links)
 
 
 def test_node_addresses_are_chosen_outside_the_vm_range() -> None:
@@ -405,7 +393,7 @@ def test_interactive_prompts_reject_bad_answers_and_write_the_site(blank_worksta
     child.sendline("10.20.0.1-10.20.0.9")
     child.expect("10.20.0.1-10.20.0.9 contains 10.20.0.1, which is not free")
     child.sendline("")
-    child.expect("Next steps")
+    child.expect("Next: ")
     child.expect(pexpect.EOF)
     child.close()
     assert child.exitstatus == 0
