@@ -77,6 +77,11 @@ class Report:
         return tuple(self._problems)
 
     @property
+    def is_valid(self) -> bool:
+        """Whether no value was refused so far, so that the roles' variables can be derived."""
+        return not (self._broken or self._problems)
+
+    @property
     def notes(self) -> tuple[Note, ...]:
         """The notes and faults found so far; they do not stop the file from loading."""
         return tuple(self._notes)

@@ -15,6 +15,8 @@ from b2ct.shared.node.network_drivers import NAT_BRIDGE
 
 def check_dynamic_servers(report: Report) -> None:
     """Refuse a node that serves bridged VMs from an address that site.yml does not give."""
+    if not report.is_valid:
+        return
     site = report.site
     networks = wirings(site).values()
     if networks and all(
