@@ -14,6 +14,7 @@ from b2ct.clusters import sbd
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.errors import B2ctError
 from b2ct.shared.cluster_state import ClusterState
+from b2ct.shared.ipmi import ipmi_hints
 from b2ct.shared.node.user_text import printable
 from b2ct.shared.suggest import did_you_mean
 from iso_builder.progress import Progress, silent
@@ -33,7 +34,7 @@ _POLL_INTERVAL_S: Final = 2.0
 class DeviceStatus:
     """The state of a fencing device. ``watched_by`` is the member that monitors it.
 
-    ``error`` says why it does not answer.
+    ``error`` says why it does not answer, and for IPMI what to check.
     """
 
     name: str
@@ -157,7 +158,8 @@ def query_fence_status(
         )
         error = ""
         if result.code != 0:
-            error = result.error or failures or result.text or _NOT_RUNNING_REASON
+            reason = result.error or failures or result.text or _NOT_RUNNING_REASON
+            error = "; ".join([reason, *ipmi_hints(device.agent, device.options)])
         watched_by = running_on[0] if running_on else ""
         device_statuses.append(
             DeviceStatus(device.name, name, device.agent, device.level, watched_by, error)

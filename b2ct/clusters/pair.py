@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, parse_node_status, status_script
 from b2ct.remote.liveness import FENCE_PROGRAM
+from b2ct.shared.ipmi import ipmi_hints
 from b2ct.shared.node.programs import fence
 
 #: DRBD's disk state for a replica that has all data.
@@ -112,7 +113,10 @@ def query_pair_status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
             if fence_result.code == fence.OFF and results[nodes.other(name)].code == 0:
                 fencing_errors[name] = "a fence device reports that it is off, although it runs"
             elif fence_result.code not in (fence.ON, fence.OFF):
-                fencing_errors[name] = fence_result.reason or "no reason is given"
+                parts = [fence_result.reason or "no reason is given"]
+                for device in nodes.site.resolved[nodes.other(name)].fence:
+                    parts += ipmi_hints(device.agent, device.options)
+                fencing_errors[name] = "; ".join(parts)
     first, second = (
         parse_node_status(nodes, name, results[name], fencing_errors[name]) for name in nodes.names
     )

@@ -126,6 +126,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import (
     ClusterState,
     parse_crm_mon,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.ipmi import ipmi_hints
 
 _EMPTY_CIB = "<cib><configuration/></cib>"
 _PAUSE_S = 5
@@ -234,6 +235,17 @@ def retry_failed_starts(
     return [f"{resource} on {node}" for resource, node in failed]
 
 
+def fence_hints(resources: list[dict[str, Any]], state: ClusterState) -> list[str]:
+    """Return what to check for each IPMI fence device that has failed."""
+    failed = {failure.resource for failure in state.failures}
+    hints = []
+    for resource in resources:
+        if resource["name"] in failed:
+            agent = resource.get("agent", "").removeprefix("stonith:")
+            hints += ipmi_hints(agent, resource.get("parameters") or {})
+    return hints
+
+
 def wait_for_resources(
     module: AnsibleModule, cluster: PacemakerCluster, desired: dict[str, Any]
 ) -> list[str]:
@@ -267,8 +279,9 @@ def wait_for_resources(
             if not missing and not state.pending:
                 return failures
         if time.monotonic() >= deadline:
+            hints = fence_hints(desired["resources"], state) if state else []
             module.fail_json(
-                msg=f"after {module.params['wait']} s: {'; '.join([*missing, *failures])}",
+                msg=f"after {module.params['wait']} s: {'; '.join([*missing, *failures, *hints])}",
                 failures=failures,
             )
         time.sleep(_PAUSE_S)

@@ -23,7 +23,8 @@
     quiet: true
     fail_msg: &message >-
       {{ inventory_hostname }} cannot fence {{ __fence_peer }}, so a failover would hang: {{ __fence_power.stderr or __fence_power.msg }}.
-      Repair the device, or correct its address and user (fence_nodes) and its password (vault_fence_passwords, fence_passwords)
+      Repair the device, or correct its address and user (fence_nodes) and its password (vault_fence_passwords, fence_passwords).
+      An IPMI device also needs IPMI over LAN, UDP port 623, and often the options lanplus: true and cipher: 17
   any_errors_fatal: true
 
 # Stopping here would not help an existing pair to fence, and would block its repair and its restore.

@@ -221,6 +221,7 @@ def test_broken_fencing_is_reported_only_if_fencing_is_checked(make_pair: MakePa
     assert pair.query_pair_status(pair_nodes).problems == ()
     status = pair.query_pair_status(pair_nodes, fencing=True)
     assert status.problems[0].startswith("control1 cannot fence the other node: b2ct-fence:")
+    assert "IPMI over LAN may be off" in status.problems[0]
     assert failures(checks.test_pair, pair.CHECKS, status) == "\n".join(status.problems)
 
 

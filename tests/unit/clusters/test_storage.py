@@ -30,6 +30,11 @@ from tests.support.doubles.node_commands import failures, run_with_fake_programs
 
 assert SITE.san is not None and SITE.cluster is not None
 SAN_SECTION = SITE.san
+IPMI_HINT = (
+    "; check the BMC at bmc-node2.cloud.example.org: IPMI over LAN may be off, UDP port 623 closed,"
+    " or the user's password or privilege wrong, or it needs the options lanplus: true and"
+    " cipher: 17"
+)
 
 
 def cluster_replies(
@@ -74,7 +79,8 @@ def test_unreachable_fence_device_is_reported_with_pacemakers_reason() -> None:
     )
     status = fencing.query_fence_status(ScriptedMembers(reply), no_progress)
     assert status.problems == (
-        "fence-node2-1 does not answer: fence-node2-1: monitor on node1 failed: timed out",
+        "fence-node2-1 does not answer: fence-node2-1: monitor on node1 failed: timed out"
+        + IPMI_HINT,
     )
 
 
@@ -83,7 +89,7 @@ def test_unreachable_fence_device_is_reported_with_pacemakers_reason() -> None:
     [
         (cluster_replies(), ""),
         (cluster_replies(device=CommandResult(1, "no such host")),
-         "fence-node2-1 does not answer: no such host"),
+         "fence-node2-1 does not answer: no such host" + IPMI_HINT),
         (lambda name, line: CommandResult(0, "false") if line.startswith("crm_attribute")
          else cluster_replies()(name, line), "fencing is switched off: set stonith-enabled=true"),
     ],
@@ -135,7 +141,7 @@ def test_cluster_state_is_read_from_the_first_reachable_member() -> None:
         (cluster_replies(CRM_MON_TEMPLATE.format(one="false", failures="")), ["node2"],
          "the cluster is incomplete: node1 is not in the cluster"),
         (cluster_replies(device=CommandResult(1, "no such host")), ["node1"],
-         "fence-node2-1 does not answer: no such host"),
+         "fence-node2-1 does not answer: no such host" + IPMI_HINT),
     ],
 )  # fmt: skip
 def test_fence_test_is_refused_for_non_member_or_unhealthy_cluster(

@@ -341,3 +341,17 @@ def test_optional_resource_that_does_not_run_is_not_waited_for(monkeypatch) -> N
     cluster.module.params["optional"] = []
     with pytest.raises(ModuleFailedError, match="fence-silent does not run"):
         wait_for_resources(cluster.module, cluster, desired)
+
+
+@pytest.mark.parametrize(("agent", "has_hint"), [("fence_ilo5", True), ("fence_redfish", False)])
+def test_failed_ipmi_device_is_reported_with_its_address(monkeypatch, agent, has_hint) -> None:
+    state = CRM_MON_XML.replace("dlm_start_0", "fence-a_start_0")
+    cluster = FakeCluster()
+    monkeypatch.setattr(
+        cluster, "run", lambda *argv, **_: (0, state if argv[0] == "crm_mon" else CIB, "")
+    )
+    device = {"name": "fence-a", "agent": f"stonith:{agent}", "parameters": {"ip": "192.0.2.9"}}
+    cluster.module.params = {"wait": -1, "members": [], "optional": []}
+    with pytest.raises(ModuleFailedError) as error:
+        wait_for_resources(cluster.module, cluster, {"resources": [device]})
+    assert ("the BMC at 192.0.2.9: IPMI over LAN" in str(error.value)) == has_hint
