@@ -156,7 +156,9 @@ def _check_subnet_for_hosts(report: Report, ip_config: IpConfig) -> None:
             )
     if subnet.num_addresses < 2:
         report.problem(
-            (*ip_config.path, "subnet"), f"{subnet} has one address", "correct the prefix length"
+            (*ip_config.path, "subnet"),
+            f"{subnet} has one address",
+            "correct the prefix length; b2ct does not support a rented server's single address",
         )
 
 
@@ -169,10 +171,13 @@ def check_gateways(report: Report) -> None:
             continue
         reason = ip_config.why_unusable(ip_config.gateway)
         if reason:
+            hint = "write the router's own address in this subnet"
+            if ip_config.gateway not in ip_config.subnet:
+                hint += ", because b2ct does not support a gateway outside it"
             report.problem(
                 (*ip_config.path, "gateway"),
                 reason,
-                "write the router's own address in this subnet",
+                hint,
                 depends_on=[(*ip_config.path, "subnet")],
             )
 

@@ -106,14 +106,16 @@ NETWORK_CASES = [
         "one_address",
         "subnet: 10.30.0.0/16\n      vm_ranges:\n        - {first: 10.30.1.0, last: 10.30.250.255}",
         "subnet: 10.30.0.1/32 #!",
-        "networks.private.ipv4.subnet: 10.30.0.1/32 has one address; correct the prefix length",
+        "networks.private.ipv4.subnet: 10.30.0.1/32 has one address; correct the prefix length;"
+        " b2ct does not support a rented server's single address",
     ),
     InvalidCase(
         "gateway_outside",
         "gateway: 10.20.0.1",
         "gateway: 10.21.0.1 #!",
         "networks.service.ipv4.gateway: 10.21.0.1 is outside of the subnet 10.20.0.0/24;"
-        " write the router's own address in this subnet",
+        " write the router's own address in this subnet, because b2ct does not support a gateway"
+        " outside it",
     ),
     InvalidCase(
         "gateway_is_broadcast",
