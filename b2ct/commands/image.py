@@ -29,7 +29,7 @@ from b2ct.commands._options import (
 from b2ct.commands._site import print_report, site_options
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, stored_images
-from b2ct.load import VaultOptions, load_site, read_site
+from b2ct.load import VaultOptions, load_site, load_site_to_install, read_site
 from b2ct.model import DEBIAN_RELEASES, ReleaseId
 from b2ct.remote.fleet import Login
 from b2ct.text.console import ProgressPrinter, human_size
@@ -118,7 +118,8 @@ def build_command(
         build_worker_image(load_site(site), release, mirror, as_json=as_json)
         return
     built_images = []
-    for recipe in site_recipes(load_site(site), ReleaseId(release) if release else None):
+    model = load_site_to_install(site)
+    for recipe in site_recipes(model, ReleaseId(release) if release else None):
         archive = read_archive(recipe.release, mirror)
         with ProgressPrinter(as_json=as_json, unit="%") as progress:
             built_images.append(build_image(recipe, archive, progress))

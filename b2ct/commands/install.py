@@ -76,6 +76,7 @@ def command(
     from b2ct.system.process import contained
 
     loaded = read_site(site)
+    loaded.refuse_install_faults()
     selected_nodes = choose_nodes(loaded.site, nodes or None)
     if (consent or consent_to_power_cut) and not nodes:
         names = " ".join(node.name for node in selected_nodes)

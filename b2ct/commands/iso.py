@@ -21,7 +21,7 @@ from b2ct.commands._media import (
 )
 from b2ct.commands._options import json_option, print_json, site_argument, vault_options
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_install_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site_to_install
 from b2ct.media.request import MediumRequest
 from b2ct.model import Family
 from b2ct.text.console import ProgressPrinter, human_count, human_size
@@ -85,7 +85,7 @@ def build_command(
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_iso, make_iso_from_image
 
-    loaded = load_site(site)
+    loaded = load_site_to_install(site)
     is_debian = installed_families(loaded, request) == {Family.DEBIAN}
     if is_debian and base:
         raise B2ctError(

@@ -17,7 +17,7 @@ from b2ct.commands._options import (
 )
 from b2ct.commands._output_path import OutputPath
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, load_install_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site_to_install
 from b2ct.model import ResolvedNode, Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import unsupported_by_preseed
@@ -109,7 +109,7 @@ def command(
             "--firmware is only for static kickstarts; the others detect it",
             "add --static, or leave out --firmware",
         )
-    loaded = load_site(site)
+    loaded = load_site_to_install(site)
     secrets = load_install_secrets(site, loaded, vault)
     selected_nodes = choose_nodes(loaded, nodes or None)
     if not static:

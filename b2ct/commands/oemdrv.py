@@ -9,7 +9,7 @@ import click
 from b2ct.commands._media import media_options, print_new_medium
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.commands._output_path import OutputPath
-from b2ct.load import VaultOptions, load_install_secrets, load_site
+from b2ct.load import VaultOptions, load_install_secrets, load_site_to_install
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId
 
@@ -58,7 +58,7 @@ def command(
     """
     from b2ct.media.make import make_oemdrv, make_worker_oemdrv
 
-    loaded = load_site(site)
+    loaded = load_site_to_install(site)
     if worker:
         if request.nodes or request.everything:
             raise click.UsageError("--worker goes with neither NODE nor --all.")

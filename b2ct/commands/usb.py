@@ -31,7 +31,7 @@ from b2ct.commands._options import (
 from b2ct.commands._site_path import SitePath
 from b2ct.commands._usb_key import WriteOptions, device_as_json, prepare_usb_key, write_usb_key
 from b2ct.errors import B2ctError
-from b2ct.load import SITE_FILE, VaultOptions, load_install_secrets, load_site
+from b2ct.load import SITE_FILE, VaultOptions, load_install_secrets, load_site_to_install
 from b2ct.media.manifest import stored_manifest
 from b2ct.media.request import MediumRequest
 from b2ct.model import Family, ReleaseId, Site
@@ -124,7 +124,7 @@ def create_command(
       b2ct usb create torino
       b2ct usb create torino /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
     """
-    model = load_site(site)
+    model = load_site_to_install(site)
     site_as_typed = site_as_argument(site)
     options = WriteOptions(_device_host(ctx), consent, max_size)
     device = prepare_usb_key(device, options, image_command=f"b2ct usb image {site_as_typed}")
@@ -181,7 +181,7 @@ def image_command(
     """
     image = _build_image(
         site,
-        load_site(site),
+        load_site_to_install(site),
         request,
         base=base,
         source=source,

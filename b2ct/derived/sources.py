@@ -159,7 +159,7 @@ def repository_indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str
 
 
 def custom_packages(site: Site, release: Release) -> tuple[Package, ...]:
-    """Return the entries of ``install.packages`` that apply to a release.
+    """Return the entries of ``install.packages`` that a release installs.
 
     An entry is left out if it, or its repository, is for another OS family. Debian gets no package
     groups.
@@ -169,8 +169,19 @@ def custom_packages(site: Site, release: Release) -> tuple[Package, ...]:
         package
         for package in site.install.packages
         if package.family in (None, release.family)
+        and not package.excluded
         and package.repository in source_names
         and not (package.is_group and release.family is Family.DEBIAN)
+    )
+
+
+def excluded_packages(site: Site) -> tuple[str, ...]:
+    """Return the packages, or patterns of them, that Enterprise Linux's installer leaves out."""
+    packages = site.install.packages
+    return tuple(
+        package.excluded
+        for package in packages
+        if package.excluded and package.family is not Family.DEBIAN
     )
 
 

@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import ClassVar, Final
 
+from b2ct.derived.keyboards import xkb_settings
 from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import mmdebstrap
 from b2ct.image.service_packages import service_packages
 from b2ct.image.store import SQUASHFS_FILE, Kind
 from b2ct.model import Family, Release, ReleaseId, ResolvedNode, Role, Site
-from b2ct.render.debian.facts import keyboard, language, packages
+from b2ct.render.debian.facts import language, packages
 from b2ct.render.quoting import shell_quote
 
 #: The programs that pack the image, and the Debian packages that provide them.
@@ -75,7 +76,7 @@ class Recipe:
 
     release: Release
     locale: str
-    keyboard: tuple[str, str]  #: XKB layout and variant
+    keyboard: tuple[str, str, str]  #: XKB layout, variant and options
     packages: tuple[str, ...]
     hypervisor: tuple[str, ...]
     services: tuple[tuple[Role, tuple[str, ...]], ...] = ()
@@ -183,7 +184,7 @@ def system_recipe(site: Site, release: Release, *, services: bool = True) -> Rec
     return Recipe(
         release=release,
         locale=language(site),
-        keyboard=keyboard(site),
+        keyboard=xkb_settings(site.site.keyboard),
         packages=tuple(
             sorted(
                 {

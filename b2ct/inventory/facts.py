@@ -37,7 +37,9 @@ def site_facts(site: Site) -> dict[str, Any]:
         "b2ct_repositories": [
             repository.model_dump(mode="json") for repository in site.install.repositories
         ],
-        "b2ct_packages": [package.name for package in site.install.packages],
+        "b2ct_packages": [
+            package.name for package in site.install.packages if not package.excluded
+        ],
         "b2ct_opennebula": site.opennebula.model_dump(mode="json"),
     }
 

@@ -103,9 +103,9 @@ class _TypedReader:
         for key, child in items:
             child_annotation, field = shape.child_type(annotation, key)
             converted[key] = self.read(child, child_annotation, (*path, key), texts.get(key))
-            if isinstance(child, str):
+            if spelling := child if isinstance(child, str) else texts.get(key):
                 self._note_doubtful_value(
-                    child, _annotated_type(field) if field else child_annotation, (*path, key)
+                    spelling, _annotated_type(field) if field else child_annotation, (*path, key)
                 )
         if isinstance(value, list):
             return list(converted.values())
@@ -123,7 +123,7 @@ class _TypedReader:
         return converted
 
     def _note_doubtful_value(self, text: str, annotation: Any, path: YamlPath) -> None:  # noqa: ANN401 - a type
-        """Warn about a valid string by which people often mean something else.
+        """Warn about a valid value by which people often mean something else.
 
         The type's ``AmbiguousSpelling`` annotations describe such strings, and ``about`` returns
         (message, hint) for a match. A ``Fault`` fails `b2ct check`, while a ``Note`` is only
@@ -131,9 +131,9 @@ class _TypedReader:
         """
         for doubt in _doubt_marks(annotation):
             if (message_and_hint := doubt.about(text)) and shape.accepts(annotation, text):
-                severity = Fault if doubt.is_fault else Note
                 message, hint = message_and_hint
-                self.notes.append(severity(*self._located(path, message), hint))
+                self.notes.append(doubt.severity(*self._located(path, message), hint))
+                return
 
     def _report_stray_comma(self, path: YamlPath, pieces: list[str], annotation: Any) -> None:  # noqa: ANN401 - a type
         """Report a value in braces that a comma has split, as in ``{key: a,b}``."""

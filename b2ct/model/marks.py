@@ -6,6 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
+from b2ct.errors import InstallFault, Note
+
 
 @dataclass(frozen=True)
 class Unit:
@@ -44,14 +46,14 @@ DURATIONS: Final = (MILLISECONDS, SECONDS, MINUTES, HOURS, DAYS, WEEKS)
 class AmbiguousSpelling:
     """A valid spelling of a value, by which people often mean something else.
 
-    ``message`` and ``hint`` may refer to the groups of ``pattern``. With ``is_fault``, `b2ct check`
-    refuses the spelling.
+    ``message`` and ``hint`` may refer to the groups of ``pattern``. ``severity`` is the kind of
+    finding.
     """
 
     pattern: str
     message: str
     hint: str
-    is_fault: bool = False
+    severity: type[Note] = Note
 
     def about(self, text: str) -> tuple[str, str] | None:
         """Return the message and the hint if a value has this spelling, or else None."""
@@ -63,6 +65,16 @@ BARE_LETTER: Final = AmbiguousSpelling(
     r"([\d.]+) *([KMGTkmgt])",
     r"\1\2 is read as \1\2iB, which is more than a drive that is sold as \1\2B has",
     r"write \1\2B, or \1\2iB if you mean that",
+)
+BARE_NUMBER: Final = AmbiguousSpelling(
+    r"(\d+)", r"\1 has no unit, so it is read as bytes", "write the size with its unit"
+)
+#: As bytes, this would be less than 100 MB: too little for a disk or a volume.
+SMALL_BARE_NUMBER: Final = AmbiguousSpelling(
+    r"(\d{1,8}(\.\d*)?)",
+    r"\1 has no unit, so it would be read as bytes",
+    r"write \1MiB if it is from a kickstart, or else the size with its unit",
+    InstallFault,
 )
 BITS: Final = AmbiguousSpelling(
     r"([\d.]+) *([KMGTkmgt]i?)b",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from collections.abc import Callable
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
@@ -16,7 +17,7 @@ from pydantic import (
     StringConstraints,
 )
 
-from b2ct.model.marks import CaseMatters
+from b2ct.model.marks import BARE_NUMBER, CaseMatters
 
 #: The newest format of site.yml, lab.yml and vault.yml. A file that names none has format 1.
 FORMAT: Final = 1
@@ -88,11 +89,21 @@ def decimal_comma_problem(text: str) -> tuple[str, str] | None:
     return f"{text!r} has a comma", hint
 
 
-def parse_size(value: Any, minimum: int = 1 << 20) -> int:  # noqa: ANN401 - raw YAML scalar
+def _likely_size(number: str) -> str:
+    """Return what a number without a unit may mean. Kickstarts and OpenNebula count in MiB."""
+    return f"{number}MiB" if float(number) >= 1024 else f"{number}GiB or {number}MiB"
+
+
+def parse_size(
+    value: Any,  # noqa: ANN401 - raw YAML scalar
+    minimum: int = 1 << 20,
+    likely_size: Callable[[str], str] = _likely_size,
+) -> int:
     """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal.
 
     A number without a unit counts as bytes, but is refused below 1 MiB, where the unit was probably
-    forgotten. pydantic's ``ByteSize`` reads ``40G`` as decimal, which would shrink existing sites.
+    forgotten; ``likely_size`` then gives the hint. pydantic's ``ByteSize`` reads ``40G`` as
+    decimal, which would shrink existing sites.
     """
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
@@ -109,14 +120,22 @@ def parse_size(value: Any, minimum: int = 1 << 20) -> int:  # noqa: ANN401 - raw
     if size >= 1 << 60:
         raise ValueError(f"{value!r} is larger than any disk; correct the number or its unit")
     if not match[2] and size < _UNIT_BYTES["M"]:
-        # Choose a likely unit for the hint. OpenNebula and others write sizes in MB, so 16384
-        # seldom means 16 TiB.
-        unit = "MiB" if size >= _UNIT_BYTES["K"] else "GiB"
-        raise ValueError(f"{value} has no unit; write for example {value}{unit}")
+        raise ValueError(f"{value} has no unit; write for example {likely_size(match[1])}")
     if size < minimum:
         minimum_text = format_size(minimum)
         raise ValueError(f"{value!r} is less than {minimum_text}; correct the number or its unit")
     return size
+
+
+def parse_drive_size(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
+    """Parse the size of a drive. The hint for a missing unit has a data sheet's decimal ones."""
+    return parse_size(value, likely_size=_likely_drive_size)
+
+
+def _likely_drive_size(number: str) -> str:
+    if float(number) < 32:
+        return f"{number}TB"
+    return f"{number}GB" if float(number) < 100_000 else f"{number}MB"
 
 
 def format_size(size: int) -> str:
@@ -196,6 +215,8 @@ def _validate_url(value: str) -> str:
         raise ValueError(f"{value!r} is not a web address; write https://host/path")
     # The characters of RFC 3986, section 2, except the apostrophe, which would end shell quoting.
     bad_character = re.search(r"[^A-Za-z0-9._~:/?#\[\]@!$&()*+,;=%-]", value)
+    if variable := re.search(r"\$?\{\w+\}", value):
+        raise ValueError(f"nothing replaces {variable[0]} in {value!r}; write its value instead")
     if bad_character:
         raise ValueError(
             f"{value!r} has {bad_character[0]!r}, which is not allowed in web addresses; write"
@@ -231,7 +252,7 @@ SizeText = Annotated[
     str,
     matching(r"^\s*\d+(\.\d+)?\s*([KMGTkmgt]([iI]?[bB])?)\s*$", "a size such as 40GiB or 480GB"),
 ]
-Size = Annotated[int, BeforeValidator(parse_size, json_schema_input_type=SizeText)]
+Size = Annotated[int, BeforeValidator(parse_size, json_schema_input_type=SizeText), BARE_NUMBER]
 
 
 def size_between(minimum: int, maximum: int) -> BeforeValidator:

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from b2ct.model import DiskType
-from b2ct.model.types import parse_size
+from b2ct.model.types import parse_drive_size, parse_size
 
 #: The answer for servers that have a single disk.
 ONLY_DISK: Final = "only"
@@ -45,7 +45,7 @@ def check_disk(text: str) -> str:
     size = "".join(word for word in words if word not in _DISK_TYPES)
     if not words or len(disk_types) > 1 or (size and not size[0].isdigit()):
         raise ValueError(f"{text!r} does not describe a disk; {_HINT}")
-    if size and parse_size(size) < _MIN_DISK_BYTES:
+    if size and parse_drive_size(size) < _MIN_DISK_BYTES:
         raise ValueError(f"{size} is too small: the volumes of a new site need 40GB or more")
     return " ".join(filter(None, (*disk_types, size)))
 

@@ -8,11 +8,13 @@ from typing import Final
 
 from b2ct.check.nodes.time_zones import current_time_zone, nearest_time_zone, time_zone_for
 from b2ct.check.report import RELEASE_PATHS, Report
+from b2ct.derived.keyboards import el_keymap, keyboard_of_keymap
+from b2ct.model import Release
 from b2ct.model.nodes.public_keys import parse_public_key
 from b2ct.shared.suggest import did_you_mean, nearest
 
-#: Well-known console keymap names, and the X layouts that correspond to them.
-_LAYOUT_BY_KEYMAP: Final = {"uk": "gb", "sv": "se", "jp106": "jp", "dk-latin1": "dk", "en": "us"}
+#: Languages whose layouts have a country's name.
+_LAYOUT_BY_LANGUAGE: Final = {"sv": "se", "en": "us"}
 
 
 def _data_file_lines(name: str) -> list[str]:
@@ -36,6 +38,26 @@ def keyboards() -> frozenset[str]:
 def locales() -> frozenset[str]:
     """Return every UTF-8 locale of the C library, without its ending ``.UTF-8``."""
     return frozenset(_data_file_lines("locales.txt"))
+
+
+def _lacks(release: Release, name: str) -> bool:
+    """Return whether a release lacks a keyboard or a locale that other releases have."""
+    rows = (line.split() for line in _data_file_lines("lacking.txt"))
+    return any(name in names for group, *names in rows if group == release.group)
+
+
+def _has_keyboard(release: Release, name: str) -> bool:
+    if release.group == "el6":
+        return el_keymap(name, release.major) is not None
+    return not _lacks(release, name)
+
+
+def _layout_meant_by(name: str) -> str | None:
+    """Return the layout for a language's code, or for a console keymap such as uk or de-latin1."""
+    if layout := _LAYOUT_BY_LANGUAGE.get(name) or keyboard_of_keymap(name):
+        return layout
+    layout = name.partition("-latin")[0]
+    return layout if layout in keyboards() else None
 
 
 def check_timezone(report: Report) -> None:
@@ -66,20 +88,31 @@ def check_timezone(report: Report) -> None:
 
 
 def check_keyboard(report: Report) -> None:
-    """Check that the installers know the keyboard layout."""
+    """Check that each release has the keyboard layout."""
     name = report.site.site.keyboard
     if name not in keyboards():
-        x_layout = _LAYOUT_BY_KEYMAP.get(name)
+        x_layout = _layout_meant_by(name)
         hint = f"did you mean {x_layout!r}?" if x_layout else did_you_mean(name, keyboards())
         report.problem(
             ("site", "keyboard"),
             f"{name!r} is not a known keyboard",
             hint or "write a layout such as us, it or de-nodeadkeys",
         )
+        return
+    releases = report.site.releases
+    if lacking := [release.title for release in releases if not _has_keyboard(release, name)]:
+        layout = name.partition("-")[0]
+        suits_all = all(_has_keyboard(release, layout) for release in releases)
+        report.install_fault(
+            ("site", "keyboard"),
+            f"{lacking[0]} lacks the keyboard {name!r}",
+            f"write {layout if suits_all else 'us'}",
+            depends_on=RELEASE_PATHS,
+        )
 
 
 def check_language(report: Report) -> None:
-    """Check that the C library has the locale."""
+    """Check that each release's C library has the locale."""
     name = report.site.site.language
     base_name = name.replace(".UTF-8", "")
     if base_name not in locales():
@@ -93,6 +126,15 @@ def check_language(report: Report) -> None:
             ("site", "language"),
             f"{name!r} is not a known locale",
             f"did you mean {suggested_locale!r}?" if suggestion else "write one like en_US.UTF-8",
+        )
+    elif lacking := [
+        release.title for release in report.site.releases if _lacks(release, base_name)
+    ]:
+        report.install_fault(
+            ("site", "language"),
+            f"{lacking[0]} lacks the locale {name!r}",
+            "write another, such as en_US.UTF-8",
+            depends_on=RELEASE_PATHS,
         )
 
 

@@ -138,7 +138,9 @@ def check_packages(report: Report) -> None:
                 "name packages, such as build-essential",
                 depends_on=RELEASE_PATHS,
             )
-    package_names = [package.name for package in install.packages if not package.is_group]
+    package_names = [
+        package.name for package in install.packages if not (package.is_group or package.excluded)
+    ]
     # An admin who wrote ``family`` or ``repository`` in one entry needs no note about them.
     if not package_names or any(
         package.family or package.repository for package in install.packages

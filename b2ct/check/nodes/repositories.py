@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from typing import Final
-from urllib.parse import urlsplit
 
 from b2ct.check import el
+from b2ct.check.nodes.mirrors import INSIDE_APT_ARCHIVE, INSIDE_DNF_REPOSITORY, top_folder
 from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.derived.sources import PINNED_REPOS, split_login
 from b2ct.documents.yaml_path import YamlPath
@@ -29,7 +29,7 @@ _EL_REPO_NAMES: Final = (
 #: el.txt lists these repositories where a role must enable them. BaseOS or AppStream may have the
 #: package too.
 _ADD_ON_REPOS: Final = ("HighAvailability", "ResilientStorage")
-_INSIDE_REPO_SUFFIX: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
+_PACKAGE_FILE: Final = r"/[^/]*\.(repo|rpm|deb)"
 
 
 def _target_families(site: Site, family: Family | None) -> set[Family]:
@@ -47,15 +47,14 @@ def _repositories(site: Site) -> Iterator[tuple[YamlPath, Repository, set[Family
         )
 
 
-def _points_inside_repo(repository: Repository, *, debian: bool) -> bool:
-    """Return whether the URL points inside a repository instead of at its top directory.
-
-    For apt, ``dists`` counts only at the end of the path or before the suite's name, because a
-    directory above the repository may itself be named dists.
-    """
-    path = urlsplit(repository.url).path
-    in_dists = path.endswith("/dists") or f"/dists/{repository.suite}/" in f"{path}/"
-    return bool(_INSIDE_REPO_SUFFIX.search(path)) or (debian and in_dists)
+def _folder_above(repository: Repository, *, debian: bool) -> str | None:
+    """Return the repository's top folder if its URL points inside it, else None."""
+    inner_paths = [INSIDE_DNF_REPOSITORY, _PACKAGE_FILE]
+    if debian:
+        inner_paths.append(rf"/dists(/{re.escape(repository.suite)}(/.*)?)?")
+    if debian and repository.components:
+        inner_paths.append(INSIDE_APT_ARCHIVE)
+    return top_folder(repository.url, "|".join(inner_paths))
 
 
 def check_urls(report: Report) -> None:
@@ -72,27 +71,15 @@ def check_urls(report: Report) -> None:
         elif is_mirror_list and (repository.login or split_login(repository.url)[1]):
             message = "dnf would send the credentials to every mirror of this list"
             hint = "give the folder that holds repodata on one server"
-        elif not is_mirror_list and _points_inside_repo(repository, debian=for_debian):
+        elif not is_mirror_list and (folder := _folder_above(repository, debian=for_debian)):
             message = "this is not the top folder of a repository"
-            hint = "give the folder that holds repodata, for apt the one that holds dists"
+            hint = f"write {folder}, if that holds {'dists' if for_debian else 'repodata'}"
         elif not is_mirror_list and repository.url_type is None and "?" in repository.url:
             message = "this may be a list of mirrors, or a folder"
             hint = "add url_type: metalink, mirrorlist or baseurl"
         else:
             continue
         report.fault((*path, "url"), message, hint, depends_on=[path, *RELEASE_PATHS])
-
-
-def check_mirror_urls(report: Report) -> None:
-    """Check that each mirror URL is a directory, to which b2ct can append a release's paths."""
-    for release_id, mirror in report.site.install.mirrors.items():
-        for key, url in (("url", mirror.url), ("security", mirror.security)):
-            if url and ("?" in url or UrlType.of(url) is not UrlType.BASEURL):
-                report.fault(
-                    ("install", "mirrors", release_id.value, key),
-                    "a mirror cannot be a list of mirrors, or have a ?",
-                    "give the folder of one server that holds BaseOS, for Debian dists",
-                )
 
 
 def check_suites(report: Report) -> None:
@@ -187,7 +174,7 @@ def check_packages_available(report: Report) -> None:
                 )
             elif repo_name not in ("BaseOS", "AppStream"):
                 is_certain = repo_name not in _ADD_ON_REPOS
-                report_finding = report.fault if is_certain else report.note
+                report_finding = report.install_fault if is_certain else report.note
                 report_finding(
                     path,
                     f"the installer of {release.title} {'would' if is_certain else 'may'} stop:"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Turn a tree of packages into an image from which many servers are installed.
-# Usage: finish.sh ROOT LOCALE LAYOUT VARIANT [PACKAGE…]   (packages that only hypervisors use)
+# Usage: finish.sh ROOT LOCALE LAYOUT VARIANT OPTIONS [PACKAGE…]   (packages that only hypervisors use)
 #
 # mmdebstrap keeps its settings for apt in ROOT/tmp: nothing may be removed there. It empties that
 # folder itself at the end, and apt's lists and cache, the logs of dpkg and the machine-id.
@@ -9,7 +9,8 @@ root=$1
 locale=$2
 layout=$3
 variant=$4
-shift 4
+options=$5
+shift 5
 
 inside() {
     chroot "$root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive \
@@ -20,11 +21,11 @@ enabled_units() {
     (cd "$root/etc/systemd" && find . -type l | sort)
 }
 
-printf '%s %s\n' "$locale" "${locale#*.}" >"$root/etc/locale.gen"
+printf '%s UTF-8\n' "$locale" >"$root/etc/locale.gen"
 inside locale-gen >/dev/null
 printf 'LANG=%s\n' "$locale" >"$root/etc/default/locale"
-sed -i "s/^XKBLAYOUT=.*/XKBLAYOUT=\"$layout\"/; s/^XKBVARIANT=.*/XKBVARIANT=\"$variant\"/" \
-    "$root/etc/default/keyboard"
+sed -i -e "s/^XKBLAYOUT=.*/XKBLAYOUT=\"$layout\"/; s/^XKBVARIANT=.*/XKBVARIANT=\"$variant\"/" \
+    -e "s/^XKBOPTIONS=.*/XKBOPTIONS=\"$options\"/" "$root/etc/default/keyboard"
 # The keymap is computed here, instead of at the first start of each server.
 inside setupcon --save-only
 

@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 from pydantic import AfterValidator, Field
 
+from b2ct.errors import Fault
 from b2ct.model.marks import AmbiguousSpelling
 from b2ct.model.types import HostName, Model, MountPoint, matching, schema_pattern
 
@@ -17,7 +18,7 @@ _URL_SPELLING: Final = AmbiguousSpelling(
     r"((?i:nfs[34]?))://([^/:]+)(?::\d*)?(/.*)?",
     r"this is read as a folder of a server with the name \1",
     r"write \2:\3, or only one slash after \1: if that is the server's name",
-    is_fault=True,
+    severity=Fault,
 )
 
 

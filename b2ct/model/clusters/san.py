@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from b2ct.model.marks import SECONDS
-from b2ct.model.nodes.storage import size_or_rest
+from b2ct.model.nodes.storage import VolumeSize
 from b2ct.model.paths import DATASTORES
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -17,7 +17,6 @@ from b2ct.model.types import (
     MountPoint,
     SectionName,
     Size,
-    SizeText,
     matching,
     schema_pattern,
     section,
@@ -241,10 +240,7 @@ class SanFileSystem(Model):
         None, description="Number of journals, at least one per member; default: members plus one"
     )
     journal_size: Size = Field(128 << 20, description="Size of each journal")
-    size: Annotated[
-        int | Literal["rest"],
-        BeforeValidator(size_or_rest, json_schema_input_type=SizeText | Literal["rest"]),
-    ] = Field("rest", description="Such as 2TiB, or rest for the whole volume group")
+    size: VolumeSize = Field("rest", description="Such as 2TiB, or rest for the whole volume group")
     mount: MountPoint = Field(DATASTORES, description="Mount point, for OpenNebula's datastores")
 
 

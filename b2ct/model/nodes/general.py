@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+import re
+from typing import Annotated, Any
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
 from b2ct.model.networks.addresses import AnyAddress
 from b2ct.model.nodes.own_steps import Playbooks
@@ -49,6 +50,18 @@ class Dns(Model):
     )
 
 
+def _refuse_several_layouts(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Refuse XKB's ``us,ru``, and name the one layout to write."""
+    layouts = re.findall(r"[\w-]+", value) if isinstance(value, str) and "," in value else []
+    if layouts:
+        layout = next((name for name in layouts if name != "us"), "us")
+        raise ValueError(
+            f"{value!r} names several layouts; write {layout}: b2ct adds us to a layout without"
+            " Latin letters"
+        )
+    return value
+
+
 class General(Model):
     """Settings for all nodes."""
 
@@ -63,6 +76,7 @@ class General(Model):
         matching(
             r"^[a-z]{2,12}(?:[-_][A-Za-z0-9_-]+)?$", "a keyboard such as us, it or de-nodeadkeys"
         ),
+        BeforeValidator(_refuse_several_layouts),
     ] = Field("us", description="Console keyboard, such as us, it or de-nodeadkeys")
     language: Annotated[
         str,

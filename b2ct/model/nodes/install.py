@@ -107,7 +107,8 @@ class Repository(Model):
 _PackageName = Annotated[
     str,
     matching(
-        r"^@?[A-Za-z0-9][\w.+-]*$", 'a package such as tmux, or a group such as "@development"'
+        r"^(@?[A-Za-z0-9][\w.+-]*|-[A-Za-z0-9*][\w.+*-]*)$",
+        'a package such as tmux, a group such as "@development", or an exclusion such as -plymouth',
     ),
 ]
 
@@ -115,7 +116,9 @@ _PackageName = Annotated[
 class Package(Model):
     """An additional package. A plain name also works as an entry."""
 
-    name: _PackageName = Field(description="Package name, or @ and an EL group ID")
+    name: _PackageName = Field(
+        description="Package name; on EL also @ and a group ID, or - and a package to leave out"
+    )
     family: Family | None = Field(None, description="OS family that it applies to; default: both")
     repository: SectionName | None = Field(
         None,
@@ -127,6 +130,12 @@ class Package(Model):
         """Whether the entry is a package group, which only Enterprise Linux has."""
         return self.name.startswith("@")
 
+    @property
+    def excluded(self) -> str:
+        """What a kickstart's ``-NAME`` or apt's ``NAME-`` leaves out; empty for another entry."""
+        name = self.name.strip("-")
+        return "" if name == self.name else name
+
 
 def _expand_package_name(value: Any) -> Any:  # noqa: ANN401 - raw YAML
     """Expand a plain package name to its long form, ``{name: NAME}``."""
@@ -137,7 +146,8 @@ class Mirror(Model):
     """A distribution mirror, for the installer and the nodes."""
 
     url: Url = Field(
-        description="Base URL; https:// for EL 8 to 10, because Anaconda checks no signatures"
+        description="Folder that holds BaseOS, or Debian's dists; https:// for EL 8 to 10,"
+        " because Anaconda checks no signatures"
     )
     security: Url | None = Field(
         None, description="Base URL for Debian security updates; default: debian.org"

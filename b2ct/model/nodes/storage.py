@@ -9,9 +9,17 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import BeforeValidator, Field
 
-from b2ct.model.marks import BARE_LETTER
+from b2ct.model.marks import BARE_LETTER, BARE_NUMBER, SMALL_BARE_NUMBER
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.model.types import NOT_A_BOOLEAN, Model, MountPoint, Size, SizeText, matching, parse_size
+from b2ct.model.types import (
+    NOT_A_BOOLEAN,
+    Model,
+    MountPoint,
+    SizeText,
+    matching,
+    parse_drive_size,
+    parse_size,
+)
 
 #: The settings that each select one disk.
 SELECTORS: Final = ("by_id", "by_path", "serial", "rule", "device")
@@ -55,7 +63,13 @@ def _parse_raid_level(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
 
 
 _ONE_DISK = BeforeValidator(_refuse_disk_list)
-_DriveSize = Annotated[Size, BARE_LETTER]
+_DriveSize = Annotated[
+    int,
+    BeforeValidator(parse_drive_size, json_schema_input_type=SizeText),
+    BARE_LETTER,
+    SMALL_BARE_NUMBER,
+    BARE_NUMBER,
+]
 
 
 class Erase(StrEnum):
@@ -175,9 +189,20 @@ class FileSystem(StrEnum):
     EXT4 = "ext4"
 
 
-def size_or_rest(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
+def _size_or_rest(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
     """Parse a size in bytes, or pass the keyword ``rest`` through."""
-    return value if value == "rest" else parse_size(value)
+    try:
+        return value if value == "rest" else parse_size(value)
+    except ValueError as error:
+        raise ValueError(f"{error}, or write rest for the remaining space") from None
+
+
+VolumeSize = Annotated[
+    int | Literal["rest"],
+    BeforeValidator(_size_or_rest, json_schema_input_type=SizeText | Literal["rest"]),
+    SMALL_BARE_NUMBER,
+    BARE_NUMBER,
+]
 
 
 def _refuse_disk_selector(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
@@ -207,10 +232,7 @@ class Volume(Model):
         description="datastore holds VM images and disks; drbd is a backing device without a file"
         " system",
     )
-    size: Annotated[
-        int | Literal["rest"],
-        BeforeValidator(size_or_rest, json_schema_input_type=SizeText | Literal["rest"]),
-    ] = Field(description="Such as 40GiB, or rest for the remaining space")
+    size: VolumeSize = Field(description="Such as 40GiB, or rest for the remaining space")
     mount: MountPoint | None = Field(None, description="Mount point; none for swap and drbd")
     filesystem: FileSystem | None = Field(None, description="File system; default: the release's")
     options: tuple[_MountOption, ...] = Field(

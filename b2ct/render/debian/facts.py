@@ -81,19 +81,13 @@ def language(site: Site) -> str:
     return name + separator + modifier
 
 
-def keyboard(site: Site) -> tuple[str, str]:
-    """Split the site's keyboard setting into its XKB ``(layout, variant)``."""
-    layout, _, variant = site.site.keyboard.partition("-")
-    return layout, variant
-
-
 def installer_keyboard(site: Site) -> str:
     """Return the keymap that Debian's installer uses while it runs.
 
     The installer offers only some layouts, and French only as ``fr(latin9)``. Any other falls back
     to ``us``, which does not affect the installed system.
     """
-    layout, _ = keyboard(site)
+    layout = site.site.keyboard.partition("-")[0]
     if layout == "fr":
         return "fr(latin9)"
     return layout if layout in _INSTALLER_KEYBOARDS.split() else "us"

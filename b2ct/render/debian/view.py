@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from functools import partial
 
 from b2ct.derived.interfaces import interfaces
+from b2ct.derived.keyboards import xkb_settings
 from b2ct.derived.sources import PackageSource, media_sources
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.render import kernel
 from b2ct.render.debian import network
 from b2ct.render.debian.answers import answers, console_kernel_arguments
-from b2ct.render.debian.facts import SERVICES, SSHD, keyboard, packages
+from b2ct.render.debian.facts import SERVICES, SSHD, packages
 from b2ct.render.debian.sources import (
     debian_source,
     key_urls,
@@ -177,7 +178,7 @@ def _common_files(
     repositories: tuple[PackageSource, ...],
 ) -> tuple[TargetFile, ...]:
     """Return the files that every node gets: apt, chrony, keyboard, firewall, sshd and sudo."""
-    layout, variant = keyboard(site)
+    layout, variant, options = xkb_settings(site.site.keyboard)
     chrony_lines = tuple(f"server {server} iburst" for server in site.site.time_servers)
     return (
         debian_source(site, mirror, release),
@@ -190,7 +191,7 @@ def _common_files(
                 'XKBMODEL="pc105"',
                 f'XKBLAYOUT="{layout}"',
                 f'XKBVARIANT="{variant}"',
-                'XKBOPTIONS=""',
+                f'XKBOPTIONS="{options}"',
                 'BACKSPACE="guess"',
             ),
         ),

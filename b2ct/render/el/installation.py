@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 from b2ct.derived.interfaces import interfaces
-from b2ct.derived.sources import custom_packages, distribution_packages, media_sources
+from b2ct.derived.sources import (
+    custom_packages,
+    distribution_packages,
+    excluded_packages,
+    media_sources,
+)
 from b2ct.model import Release, ResolvedNode, Role, Site
 from b2ct.render import kernel
 from b2ct.render.el import network_files, network_install, unknown_network
@@ -71,7 +76,8 @@ def package_lines(
     }
     if any(group.raid is not None for group in server.groups):
         extra_packages.add("mdadm")
-    return (*environment, *groups, *sorted({*selection.packages, *extra_packages}))
+    exclusions = (f"-{name}" for name in excluded_packages(site))
+    return (*environment, *groups, *sorted({*selection.packages, *extra_packages}), *exclusions)
 
 
 def post_install_packages(site: Site, release: Release) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from b2ct.derived.keyboards import el_keymap
 from b2ct.derived.sources import PackageSource, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.model.nodes.install import SelinuxMode
@@ -143,7 +144,8 @@ def system_lines(
     :param end: the last command, which reboots or powers off after the installation.
     """
     site_info = site.site
-    keyboard = f"keyboard {facts.keyboard}{quote(site_info.keyboard)}"
+    keymap = el_keymap(site_info.keyboard, facts.major) or site_info.keyboard
+    keyboard = f"keyboard {facts.keyboard}{quote(keymap)}"
     timezone_line = f"timezone {quote(site_info.timezone)} --utc"
     time_servers = site_info.time_servers
     lines = [f"lang {quote(site_info.language)}", keyboard]

@@ -35,7 +35,7 @@ pytestmark = pytest.mark.integration
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
-RECIPE = Recipe(DEBIAN, "it_IT.UTF-8", ("it", ""), ("lvm2", "sudo"), ("qemu-utils",))
+RECIPE = Recipe(DEBIAN, "it_IT.UTF-8", ("it", "", ""), ("lvm2", "sudo"), ("qemu-utils",))
 #: Replaces mmdebstrap, which needs Debian's archive and takes minutes. It accepts the same
 #: arguments, and writes a system of one file plus the files that the hooks copy out.
 FAKE_MMDEBSTRAP = r"""#!/bin/sh
@@ -94,7 +94,7 @@ def test_build_is_reproducible_and_newer_archive_replaces_image() -> None:
     # The newer image replaces the older one; the image of another recipe is kept beside it.
     assert stored_images() == (newer,)
     other_recipe_image = build_image(
-        Recipe(DEBIAN, "de_DE.UTF-8", ("de", "nodeadkeys"), ("sudo",), ()), TODAY, silent
+        Recipe(DEBIAN, "de_DE.UTF-8", ("de", "nodeadkeys", ""), ("sudo",), ()), TODAY, silent
     )
     assert stored_images() == (newer, other_recipe_image)
 

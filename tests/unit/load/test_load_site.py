@@ -144,14 +144,15 @@ ERROR_CASES = [
         "size_without_unit",
         "root: {size: 40GiB",
         "root: {size: 40 #!\n       ",
-        "hardware.box.volumes.root.size: 40 has no unit; write for example 40GiB",
+        "hardware.box.volumes.root.size: 40 has no unit; write for example 40GiB or 40MiB, or"
+        " write rest for the remaining space",
     ),
     InvalidCase(
         "size_misspelt",
         "size: rest,",
         "size: rset, #!\n       ",
         "hardware.box.volumes.images.size: 'rset' is not a size; write a number with a unit, such"
-        " as 40GiB or 480GB",
+        " as 40GiB or 480GB, or write rest for the remaining space",
     ),
     InvalidCase(
         "truth_value_for_number",
@@ -263,8 +264,8 @@ ERROR_CASES = [
         "  release: almalinux-9",
         "  release: almalinux-9\n  repositories:\n"
         "    - {name: x, gpg_key: 'https://x.org/{major}', url: 'https://x.org/@{disk}'} #!",
-        "install.repositories[0].url: 'https://x.org/@{disk}' has '{', which is not allowed in"
-        " web addresses; write it without",
+        "install.repositories[0].url: nothing replaces {disk} in 'https://x.org/@{disk}'; write"
+        " its value instead",
     ),
     InvalidCase(
         "release_without_its_full_name",

@@ -6,12 +6,15 @@ import zoneinfo
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from b2ct.check.nodes.time_zones import current_time_zone
+from b2ct.cli import main
 from b2ct.errors import ProblemsError
+from b2ct.image.recipe import system_recipe
 from b2ct.load import load_site, load_site_to_install
 from b2ct.new.defaults import read_defaults
-from tests.support.sites.package_sources import site_text_with
+from tests.support.sites.package_sources import installer_texts, site_text_with
 
 
 def write_site(folder: Path, release: str, setting: str) -> Path:
@@ -34,6 +37,9 @@ def write_site(folder: Path, release: str, setting: str) -> Path:
         ("debian-13", "timezone: EST5EDT", "write America/New_York"),
         ("almalinux-9", "timezone: Japan", "write Asia/Tokyo"),
         ("centos-7", "timezone: Europe/Kyiv", "write Europe/Kiev"),
+        ("debian-13", "keyboard: it-intl", "write it"),
+        ("almalinux-9", "keyboard: us-colemak_dh", "write us"),
+        ("almalinux-9", "language: rif_MA.UTF-8", "write another, such as en_US.UTF-8"),
     ],
 )
 def test_value_that_the_release_lacks_stops_only_installations(tmp_path, release, setting, hint):
@@ -52,6 +58,8 @@ def test_value_that_the_release_lacks_stops_only_installations(tmp_path, release
         ("debian-13", "timezone: Europe/Oslo"),
         ("almalinux-9", "timezone: US/Eastern"),
         ("centos-7", "timezone: Europe/Kiev"),
+        ("debian-12", "keyboard: it-intl"),
+        ("debian-13", "language: rif_MA.UTF-8"),
     ],
 )
 def test_value_that_the_release_has_is_accepted(tmp_path, release, setting):
@@ -71,3 +79,52 @@ def test_every_old_name_leads_to_a_current_one():
 def test_new_suggests_the_current_name_of_the_workstations_zone(tmp_path):
     (tmp_path / "localtime").symlink_to("/usr/share/zoneinfo/Asia/Calcutta")
     assert read_defaults(tmp_path, tmp_path).timezone == "Asia/Kolkata"
+
+
+@pytest.mark.parametrize("command", [["kickstart", ".", "node1"], ["image", "build", "."]])
+def test_command_that_prepares_an_installation_refuses_the_value(tmp_path, monkeypatch, command):
+    monkeypatch.chdir(write_site(tmp_path, "debian-13", "timezone: US/Eastern"))
+    result = CliRunner().invoke(main, command)
+    assert (result.exit_code, "write America/New_York" in result.output) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("keyboard", "settings"),
+    [
+        ("ru", ("us,ru", "", "grp:alt_shift_toggle")),
+        ("bg-phonetic", ("us,bg", ",phonetic", "grp:alt_shift_toggle")),
+        ("us-rus", ("us,us", ",rus", "grp:alt_shift_toggle")),
+        ("rs-latin", ("rs", "latin", "")),
+    ],
+)
+def test_debians_console_has_latin_letters(tmp_path, keyboard, settings):
+    site = load_site(write_site(tmp_path, "debian-13", f"keyboard: {keyboard}"))
+    for text in installer_texts(site, "node1"):
+        for name, value in zip(("LAYOUT", "VARIANT", "OPTIONS"), settings, strict=True):
+            assert f'XKB{name}="{value}"' in text
+    assert system_recipe(site, site.releases[0], services=False).keyboard == settings
+
+
+@pytest.mark.parametrize(
+    ("keyboard", "keymap"),
+    [("ru-phonetic", "ru"), ("ua", "ua-utf"), ("bg", "bg_bds-utf8"), ("ara", "us"), ("gb", "gb")],
+)
+def test_enterprise_linux_gets_a_keymap_that_it_has(tmp_path, keyboard, keymap):
+    site = load_site(write_site(tmp_path, "almalinux-9", f"keyboard: {keyboard}"))
+    for text in installer_texts(site, "node1"):
+        assert f"keyboard --vckeymap={keymap}" in text.splitlines()
+
+
+@pytest.mark.parametrize(
+    ("keyboard", "hint"),
+    [
+        ("us,ru", "write ru: b2ct adds us"),
+        ("ua-utf", "did you mean 'ua'?"),
+        ("de-latin1", "did you mean 'de'?"),
+        ("sv-latin1", "did you mean 'se'?"),
+    ],
+)
+def test_hint_names_the_keyboard_for_another_programs_spelling(tmp_path, keyboard, hint):
+    with pytest.raises(ProblemsError) as error:
+        load_site(write_site(tmp_path, "debian-13", f"keyboard: {keyboard}"))
+    assert hint in str(error.value.problems[0])
