@@ -20,6 +20,7 @@ _PROBE_SCRIPT: Final = in_sections(
         "programs": "cat /proc/[0-9]*/comm 2>/dev/null",
         "os": "cat /etc/os-release 2>/dev/null",
         "name": "uname -n",
+        "user": "id -un",
         "state": "systemctl is-system-running 2>/dev/null",
         # The folders of Anaconda and of debian-installer.
         "installer": "ls -d /run/install /lib/debian-installer.d 2>/dev/null",
@@ -54,6 +55,7 @@ class ProbedSystem:
     host_key: str = ""
     site: str = ""
     host_name: str = ""
+    user: str = ""
     os_release: Mapping[str, str] = field(default_factory=dict)
     state: str = ""
     is_installer: bool = False
@@ -92,6 +94,7 @@ def probe_system(connection: Connection) -> ProbedSystem:
         host_key=host_key,
         site=site,
         host_name=outputs.get("name", "").partition(".")[0],
+        user=outputs.get("user", ""),
         os_release=dict(_OS_RELEASE_ENTRY.findall(outputs.get("os", ""))),
         state=outputs.get("state", ""),
         is_installer=bool(outputs.get("installer")),

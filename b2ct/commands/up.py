@@ -25,7 +25,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, read_site
 from b2ct.model import Role, Site
 from b2ct.remote.connection import Connection
-from b2ct.remote.fleet import Login, Target, select_hosts
+from b2ct.remote.fleet import Login, Target, connection_lookup, select_hosts
 from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_time, say, table
 
@@ -65,6 +65,8 @@ def command(
     Unknown SSH host keys, and systems that b2ct has not installed, are listed for one confirmation.
     A changed host key is refused. Disruptive changes to a running site need b2ct deploy.
 
+    With --user root, it creates the admins' accounts first, and continues as one of them.
+
     You can interrupt it, and run it again at any time, such as after adding a node.
 
     The exit code is 0 if the site passes, 1 if a server is missing or a stage or check failed, 2
@@ -77,6 +79,7 @@ def command(
       b2ct up torino --consent --timeout 2h --html torino.html
     """
     from b2ct.deploy.images import prepare_images, prepare_rocci
+    from b2ct.maintain.access.first_login import lasting_login
 
     rerun = up_command_line(site, login, vault)
 
@@ -96,7 +99,8 @@ def command(
     if not _accept_servers(servers, consent=consent):
         _fail(f"Nothing was changed. When the servers are installed, continue with: {rerun}")
 
-    _deploy_and_verify(site=site, vault=vault, login=login, report_file=report_file, rerun=rerun)
+    login = lasting_login(loaded, servers, selected.connection_to, vault, login)
+    _deploy_and_verify(site=site, vault=vault, login=login, report_file=report_file)
 
     view_arguments = shlex.join(["vault_oneadmin_password", *vault.arguments])
     password_source = (
@@ -104,7 +108,8 @@ def command(
         if secrets.oneadmin_password
         else "as in your group_vars or host_vars"
     )
-    _print_summary(loaded.site, selected.connection_to, password_source, report_file)
+    connection_to = connection_lookup(loaded.path, vault, login)
+    _print_summary(loaded.site, connection_to, password_source, report_file)
 
 
 def up_command_line(site: Path, login: Login, vault: VaultOptions) -> str:
@@ -115,10 +120,9 @@ def up_command_line(site: Path, login: Login, vault: VaultOptions) -> str:
 
 # Not on the whole command: before this step, silent nodes are normal, and would hide other errors.
 @needs_nodes
-def _deploy_and_verify(
-    *, site: Path, vault: VaultOptions, login: Login, report_file: Path, rerun: str
-) -> None:
+def _deploy_and_verify(*, site: Path, vault: VaultOptions, login: Login, report_file: Path) -> None:
     """Deploy and verify the site; exit if it does not count as up."""
+    rerun = up_command_line(site, login, vault)
     if not deploy(site, vault, login, rerun=rerun):
         click.get_current_context().exit(EXIT_PROBLEMS)
     model = read_site(site).site
@@ -147,7 +151,7 @@ def _await_servers(site: Site, targets: Sequence[Target], limit_s: float) -> lis
     from b2ct.maintain.arrival import format_obstacles, wait_for_servers
 
     say("Looking for the servers. You can interrupt with Ctrl-C, and run this again.")
-    servers = wait_for_servers(site.site.name, targets, limit_s)
+    servers = wait_for_servers(site, targets, limit_s)
     if obstacles := {server.target.name: server.obstacle for server in servers if server.obstacle}:
         say(
             f"These servers are not ready after {human_time(limit_s)}:{format_obstacles(obstacles)}"

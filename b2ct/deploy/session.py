@@ -43,8 +43,8 @@ from b2ct.system.process import contained
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 
-#: The playbooks that change nothing.
-_READ_ONLY_PLAYBOOKS = frozenset({"san_check"})
+#: The playbooks that change nothing, or nothing that is disruptive or fixed while in use.
+_HARMLESS_PLAYBOOKS = frozenset({"san_check", "admins"})
 #: These playbooks apply no settings; they only rely on the fixed settings to find the data.
 _NO_CONSENT_PLAYBOOKS = frozenset({"database_restore"})
 #: Tells the precheck that the run can continue even if all nodes in its play are unreachable.
@@ -90,7 +90,7 @@ class Session:
         :raises ProblemsError: a changed setting is refused; no node was changed.
         """
         assert set(hosts) <= set(self.selected.hosts), "their secrets would get into the log"
-        if playbook_name not in _READ_ONLY_PLAYBOOKS:
+        if playbook_name not in _HARMLESS_PLAYBOOKS:
             self.compare_settings(consent=playbook_name in _NO_CONSENT_PLAYBOOKS)
         options = replace(self.call, extra=extra_args, limit=",".join(hosts) or self.call.limit)
         progress_view = view_for(sys.stdout, (playbook_name,), as_json=as_json)

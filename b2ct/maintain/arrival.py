@@ -7,7 +7,7 @@ import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -16,6 +16,7 @@ from b2ct.bmc.systems import ProbedSystem, probe_with_any_host_key, probe_withou
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.maintain.access.known_hosts import host_key_lookup
 from b2ct.maintain.access.new_host_keys import OfferedKey
+from b2ct.model import Site
 from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.shared.node.user_text import printable
@@ -49,13 +50,15 @@ class Server:
         return not (self.system.site or is_deployed)
 
 
-def wait_for_servers(site_name: str, targets: Sequence[Target], limit_s: float) -> list[Server]:
+def wait_for_servers(site: Site, targets: Sequence[Target], limit_s: float) -> list[Server]:
     """Poll all servers until none has an obstacle, or the time is up; return the last results."""
     started_at = printed_at = time.monotonic()
     printed: dict[str, str] = {}
     while True:
         with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
-            servers = list(pool.map(partial(_probe, site_name), targets))
+            servers = list(pool.map(partial(_probe_logins, site), targets))
+        # Keep the logins that work, because sshd counts the failed ones.
+        targets = [server.target for server in servers]
         obstacles = {server.target.name: server.obstacle for server in servers if server.obstacle}
         now = time.monotonic()
         if not obstacles or now - started_at >= limit_s:
@@ -105,6 +108,19 @@ def _changed_key(name: str, key: OfferedKey, file: Path) -> Problem:
         f"the host key of {name} has changed to {key.fingerprint}",
         f"if you have reinstalled it, remove the old key, and run this again: {forget_command}",
     )
+
+
+def _probe_logins(site: Site, target: Target) -> Server:
+    """Probe a node; if it refuses root or ssh's default user, try the site's admins."""
+    server = _probe(site.site.name, target)
+    has_refused = server.key_line and server.system.ssh_error
+    if has_refused and target.connection.user in (None, "root"):
+        for admin in site.site.admins:
+            connection = replace(target.connection, user=admin.name)
+            as_admin = _probe(site.site.name, replace(target, connection=connection))
+            if not as_admin.system.ssh_error:
+                return as_admin
+    return server
 
 
 def _probe(site_name: str, target: Target) -> Server:

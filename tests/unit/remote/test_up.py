@@ -20,9 +20,10 @@ from b2ct.bmc.systems import ProbedSystem
 from b2ct.cli import main
 from b2ct.commands._options import refuse_unknown_checks
 from b2ct.errors import B2ctError
+from b2ct.load import read_site
 from b2ct.maintain import arrival
 from b2ct.remote.connection import Connection, NodeBackend
-from b2ct.remote.fleet import Target
+from b2ct.remote.fleet import Login, Target
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from tests.support.deploy.fixtures import Run
 from tests.support.deploy.workstation import SITE, Node
@@ -46,6 +47,7 @@ class Steps:
     """Which of the last two steps have run, and the checks that the verification returns."""
 
     done: list[str] = field(default_factory=list)
+    deployed_as: str | None = None
     checks: tuple[Check, ...] = (OTHER_CHECK, VM_STARTS)
 
 
@@ -79,7 +81,8 @@ def steps(site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Steps:
 def up(b2ct: Run, steps: Steps, known_hosts: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     """Return a function that runs `b2ct up` as bob, without Ansible."""
 
-    def deploy(*_: object, **__: object) -> bool:
+    def deploy(_site: Path, _vault: object, login: Login, **_: object) -> bool:
+        steps.deployed_as = login.user
         steps.done.append("deploy")
         return True
 
@@ -152,6 +155,53 @@ def run_vault_view(result: Result) -> str:
     arguments = command_after("Password:      b2ct", result)
     arguments.remove("vault_oneadmin_password")
     return CliRunner().invoke(main, arguments).stdout
+
+
+@pytest.fixture
+def root_may_log_in(site: Path, stages: Path, scratch: Path) -> None:
+    """Set the defaults of the role base, and replace the playbook that creates the accounts."""
+    set_variables(site, base_ssh_harden=True, base_ssh_root_login="no")
+    task = f"{{ansible.builtin.shell: 'id -un >{scratch}/creator'}}"
+    (stages / "admins.yml").write_text(f"- {{hosts: all, gather_facts: false, tasks: [{task}]}}\n")
+
+
+@pytest.mark.usefixtures("root_may_log_in")
+def test_root_creates_the_admins_and_one_of_them_deploys(
+    up: Run, steps: Steps, scratch: Path
+) -> None:
+    result = up("--consent", "-u", "root")
+    assert (result.exit_code, steps.deployed_as) == (0, "ada"), result.output
+    assert (scratch / "creator").read_text() == "root\n"
+    assert "ada@127.0.0.1 cat" in result.stdout
+
+
+@pytest.mark.usefixtures("root_may_log_in")
+def test_root_login_stays_open_if_no_admin_can_log_in(up: Run, steps: Steps, site: Path) -> None:
+    """The node has no account carla, and the site's vault has a password only for ada."""
+    file = site / "site.yml"
+    file.write_text(file.read_text().replace("name: ada", "name: carla"))
+    (site / "vault.yml").unlink()
+    result = up("--consent", "-u", "root")
+    assert (result.exit_code, steps.done) == (2, []), result.output
+    assert "no admin can log in to all servers" in result.stderr
+
+
+def test_root_deploys_where_the_site_keeps_its_login(up: Run, steps: Steps, site: Path) -> None:
+    set_variables(site, base_ssh_harden=True, base_ssh_root_login="prohibit-password")
+    assert (up("--consent", "-u", "root").exit_code, steps.deployed_as) == (0, "root")
+
+
+def test_admin_logs_in_where_the_default_user_is_refused(
+    b2ct: Run, up: Run, steps: Steps, site: Path, tmp_path: Path
+) -> None:
+    """A login that the admin has chosen, other than root, is not replaced."""
+    set_variables(site, ansible_user="")
+    with (tmp_path / "ssh_config").open("a") as config:
+        config.write("User carla\n")
+    result = b2ct("up", "--consent", "--timeout", "0.1s")
+    assert (result.exit_code, steps.deployed_as) == (0, "ada"), result.output
+    chosen = up("--consent", "-u", "carla", "--timeout", "0.1s")
+    assert (chosen.exit_code, "Permission denied" in chosen.stderr) == (1, True)
 
 
 def test_script_without_consent_stores_no_key(up: Run, steps: Steps, known_hosts: Path) -> None:
@@ -296,9 +346,15 @@ def test_the_vm_check_exists(tmp_path: Path) -> None:
     ],
 )
 def test_only_the_right_system_is_ready(
-    system: ProbedSystem, obstacle: str, is_foreign: bool, monkeypatch: pytest.MonkeyPatch
+    system: ProbedSystem,
+    obstacle: str,
+    is_foreign: bool,
+    site: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(arrival, "probe_with_any_host_key", lambda *_: system)
-    [server] = arrival.wait_for_servers("unit", [Target("node1", (), {}, Connection("unused"))], 0)
+    [server] = arrival.wait_for_servers(
+        read_site(site).site, [Target("node1", (), {}, Connection("unused"))], 0
+    )
     assert server.obstacle.endswith(obstacle)
     assert (bool(server.obstacle), server.is_foreign) == (bool(obstacle), is_foreign)
