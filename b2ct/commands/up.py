@@ -79,7 +79,7 @@ def command(
       b2ct up torino --consent --timeout 2h --html torino.html
     """
     from b2ct.deploy.images import prepare_images, prepare_rocci
-    from b2ct.maintain.access.first_login import lasting_login
+    from b2ct.maintain.first_login import lasting_login
 
     rerun = up_command_line(site, login, vault)
 

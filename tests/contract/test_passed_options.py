@@ -85,7 +85,10 @@ UNTESTED_OPTIONS = {
 #: Options that the same files pass to other programs, such as sudo and Python, or mention in
 #: messages.
 UNRELATED_OPTIONS = {
-    "ansible": {"--backup", "--ignore-check", "--is-off", "--only"},
+    "ansible": {
+        *("--ask-vault-pass", "--backup", "--ignore-check", "--is-off", "--only"),
+        "--vault-password-file",
+    },
     "ssh": {"-I", "-S", "-c", "-m", "-n", "-q", "-t", "-x"},
 }
 
