@@ -8,11 +8,13 @@ import platform
 import shlex
 import socket
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 
+import pexpect
 import pytest
 from click.testing import CliRunner, Result
 
@@ -25,7 +27,7 @@ from b2ct.maintain import arrival
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.remote.fleet import Login, Target
 from b2ct.verify.model import Check, HostResult, Outcome, Report
-from tests.support.deploy.fixtures import Run
+from tests.support.deploy.fixtures import PASSWORD, Run
 from tests.support.deploy.workstation import SITE, Node
 from tests.support.waiting import LONG_TIMEOUT_S
 
@@ -224,6 +226,20 @@ def test_one_question_decides_on_the_key(
     expected = (0, ["deploy", "verify"], 2) if answer else (1, [], 1)
     assert (result.exit_code, steps.done, len(lines)) == expected, result.output
     assert lines[0] == "# mine"
+
+
+@pytest.mark.parametrize(("keys", "exit_code"), [("\n", 1), ("\x03", 130)])
+def test_enter_or_ctrl_c_in_a_terminal_accepts_nothing(
+    keys: str, exit_code: int, site: Path, steps: Steps, known_hosts: Path
+) -> None:
+    """The process lacks the doubles of the stages, so it must not be able to deploy."""
+    arguments = ["up", str(site), "-u", "bob", "--vault-password-file", PASSWORD]
+    program = ["-c", "import b2ct.cli, b2ct.commands.up as up; del up.deploy; b2ct.cli.main()"]
+    with pexpect.spawn(sys.executable, [*program, *arguments], timeout=LONG_TIMEOUT_S) as terminal:
+        terminal.expect_exact("Accept these servers, and deploy? [y/N]")
+        terminal.send(keys)
+        terminal.expect(pexpect.EOF)
+    assert (terminal.exitstatus, known_hosts.exists()) == (exit_code, False)
 
 
 def test_changed_key_is_refused_despite_consent_and_the_remedy_works(
