@@ -95,11 +95,16 @@ def probe_system(connection: Connection) -> ProbedSystem:
         site=site,
         host_name=outputs.get("name", "").partition(".")[0],
         user=outputs.get("user", ""),
-        os_release=dict(_OS_RELEASE_ENTRY.findall(outputs.get("os", ""))),
+        os_release=parse_os_release(outputs.get("os", "")),
         state=outputs.get("state", ""),
         is_installer=bool(outputs.get("installer")),
         has_b2ct_files=bool(outputs.get("b2ct")),
     )
+
+
+def parse_os_release(text: str) -> dict[str, str]:
+    """Return the entries of /etc/os-release."""
+    return dict(_OS_RELEASE_ENTRY.findall(text))
 
 
 def probe_without_sudo(connection: Connection) -> ProbedSystem:
@@ -109,5 +114,10 @@ def probe_without_sudo(connection: Connection) -> ProbedSystem:
 
 def probe_with_any_host_key(connection: Connection, known_hosts: str = os.devnull) -> ProbedSystem:
     """Probe a system whatever its host key, which is written only to the file ``known_hosts``."""
+    return probe_without_sudo(with_any_host_key(connection, known_hosts))
+
+
+def with_any_host_key(connection: Connection, known_hosts: str = os.devnull) -> Connection:
+    """Return a connection that accepts any host key, and writes it only to ``known_hosts``."""
     options = (f'-oUserKnownHostsFile="{known_hosts}"', *_ANY_HOST_KEY, *connection.options)
-    return probe_without_sudo(replace(connection, options=options))
+    return replace(connection, options=options)

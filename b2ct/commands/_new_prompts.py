@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 import click
 
@@ -18,14 +19,19 @@ _USED = "used"
 
 
 def prompt_for_missing(
-    values: dict[str, str | None], workstation: WorkstationDefaults, preset: Preset
+    values: dict[str, str | None],
+    disks: dict[str, str],
+    workstation: WorkstationDefaults,
+    preset: Preset,
 ) -> None:
     """Prompt for each setting that is still open, and store the answers in ``values``.
 
     A question is repeated until its answer is valid. Options and defaults are validated along the
-    way, because earlier answers decide which later questions apply.
+    way, because earlier answers decide which later questions apply. ``disks`` gets the disk of
+    each kind of hardware, if there are several.
     """
     answers = {**FIRST_ANSWERS, **preset.known}
+    kinds = list(dict.fromkeys(server.kind for server in preset.servers))
     for field in FIELDS:
         if not field.applies(answers) or field.key in preset.known:
             continue
@@ -35,6 +41,8 @@ def prompt_for_missing(
                 click.echo(line)
             if field.key == "disk" and "used_disks" in preset.unasked:
                 values.update(_prompt_for_disk_and_use(field, suggested, answers))
+            elif field.key == "disk" and len(kinds) > 1:
+                values["disk"] = _prompt_for_disks(field, suggested, kinds, disks)
             else:
                 values.update(_prompt_for_field(field, suggested, answers))
         value = values[field.key]
@@ -44,6 +52,18 @@ def prompt_for_missing(
         except ValueError as error:
             message, _, hint = str(error).partition("; ")
             raise B2ctError(f"{field.option}: {message}", hint) from None
+
+
+def _prompt_for_disks(
+    field: Field, suggested: str, kinds: Sequence[str], disks: dict[str, str]
+) -> str:
+    """Ask for the disk of each kind of hardware that ``disks`` lacks; return the last answer."""
+    for kind in kinds:
+        if kind not in disks:
+            question = f"{kind or 'Other servers'}: {field.question}"
+            suggested = _prompt_for_field(replace(field, question=question), suggested, {})["disk"]
+            disks[kind] = suggested
+    return suggested
 
 
 def _prompt_for_disk_and_use(

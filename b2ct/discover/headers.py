@@ -166,6 +166,11 @@ def port_number(nic: str) -> int | None:
     return int(match[1]) if match else None
 
 
+def is_kernel_nic_name(nic: str) -> bool:
+    """Return whether Linux gives such names to NICs."""
+    return _KERNEL_NIC_NAME.fullmatch(nic) is not None
+
+
 def is_generic_nic_name(nic: str) -> bool:
     """Return whether a name is a usual one for a server's only NIC, such as ``MAC``."""
     return (

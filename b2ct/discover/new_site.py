@@ -11,7 +11,7 @@ from typing import Final
 from b2ct.discover import cells
 from b2ct.discover.choices import Choose
 from b2ct.discover.fencing import bmc_host
-from b2ct.discover.headers import is_generic_nic_name, port_number
+from b2ct.discover.headers import is_generic_nic_name, is_kernel_nic_name, port_number
 from b2ct.discover.names import name_prefix
 from b2ct.discover.record import ListedServer
 from b2ct.errors import Problem, ProblemsError
@@ -133,13 +133,14 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         macs=macs,
         nic=next(iter(macs), ""),
         is_nic_named=len(listed_nics) != 1 or not _is_unnamed(listed_nics[0]),
+        has_real_nic_name=all(is_kernel_nic_name(nic) for nic in listed.macs),
         bmc=bmc_host(listed.board),
         kind=listed.hardware or listed.model,
     )
 
 
 def _is_unnamed(nic: str) -> bool:
-    return is_generic_nic_name(nic) and nic != "eth0"
+    return is_generic_nic_name(nic) and not is_kernel_nic_name(nic)
 
 
 def _macs_by_site_name(server: ListedServer) -> dict[str, str]:

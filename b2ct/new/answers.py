@@ -112,6 +112,11 @@ class Answers:
     texts: Mapping[str, str]
 
     @property
+    def keeps_installed_networks(self) -> bool:
+        """Whether installed servers can keep their network settings: they need no new device."""
+        return not (self.vm_range or (self.san and self.san.networks))
+
+    @property
     def vm_network_name(self) -> str:
         """The name of the network for VMs.
 
@@ -506,12 +511,17 @@ def _conflicts(
 
 
 def check_answers(
-    name: str, values: Mapping[str, str | None], workstation: WorkstationDefaults, preset: Preset
+    name: str,
+    values: Mapping[str, str | None],
+    workstation: WorkstationDefaults,
+    preset: Preset,
+    disks: Mapping[str, str],
 ) -> Answers:
     """Validate all answers at once; missing answers get their defaults.
 
     ``values`` has each option's text, or None if it was not given. Conflicts between answers are
     checked only once each is valid by itself. A problem's ``file`` holds the name of its option.
+    ``disks`` are validated answers for single kinds of hardware.
 
     :raises ProblemsError: with every answer that is invalid or missing.
     """
@@ -585,7 +595,9 @@ def check_answers(
         services=answer_values(answers, "services"),
         vm_range=parse_range(answers["vm_range"]),
         private=private_network(answers),
-        plan=plan_nodes(answers, preset.servers, san, has_card=values.get("card") is not None),
+        plan=plan_nodes(
+            answers, preset.servers, san, disks, has_card=values.get("card") is not None
+        ),
         texts={key: answers[key] for key in applicable},
     )
 

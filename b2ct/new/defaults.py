@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -41,7 +41,7 @@ def read_defaults(home: Path, etc: Path = Path("/etc")) -> WorkstationDefaults:
         domain=_workstation_domain(),
         login=_admin_login(),
         ssh_key=_find_ssh_key(home / ".ssh"),
-        name_servers=tuple(_read_name_servers(etc / "resolv.conf")),
+        name_servers=tuple(name_servers_in(_read_lines(etc / "resolv.conf"))),
         timezone=_read_timezone(etc / "localtime"),
         keyboard=_read_keyboard_layout(etc / "default" / "keyboard"),
         language=_workstation_locale(),
@@ -76,12 +76,12 @@ def _find_ssh_key(folder: Path) -> str:
     return ""
 
 
-def _read_name_servers(path: Path) -> Iterator[str]:
+def name_servers_in(lines: Iterable[str]) -> Iterator[str]:
     """Yield the IPv4 name servers in resolv.conf, except loopback and link-local ones.
 
     IPv6 servers are skipped, because a new site has no IPv6 addresses.
     """
-    for line in _read_lines(path):
+    for line in lines:
         fields = line.split()
         if len(fields) > 1 and fields[0] == "nameserver":
             try:
@@ -98,6 +98,11 @@ def _read_timezone(path: Path) -> str:
         target = os.readlink(path)  # noqa: PTH115 - a relative target is wanted as it is
     except OSError:
         return "Etc/UTC"
+    return timezone_at(target)
+
+
+def timezone_at(target: str) -> str:
+    """Return the current name of the zone at a path below zoneinfo; by default UTC."""
     name = target.partition(_ZONEINFO_FOLDER)[2].removeprefix("posix/")
     return current_time_zone(name) or "Etc/UTC"
 

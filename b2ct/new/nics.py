@@ -89,7 +89,7 @@ def _check_device(text: str) -> str:
     return f"{device}.{int(tagged[2])}"
 
 
-def _check_bond_mode(text: str) -> str:
+def check_bond_mode(text: str) -> str:
     """Validate a bonding mode, given by name or number, and return its standard name."""
     if text.lower() not in _BOND_MODES:
         modes = ", ".join(dict.fromkeys(_BOND_MODES.values()))
@@ -129,7 +129,7 @@ NIC_FIELDS: Final = (
         "bond_mode",
         "Bonding mode: active-backup, or 802.3ad if the switch has LACP on these ports",
         "Bonding mode: active-backup, 802.3ad (LACP) or balance-xor. Default: active-backup.",
-        _check_bond_mode,
+        check_bond_mode,
         lambda workstation, answers: BondMode.ACTIVE_BACKUP.value,
         only=Condition(_has_bond, "a bond", "--card eno1,eno2"),
     ),

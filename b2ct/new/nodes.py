@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
 from b2ct.errors import Problem, ProblemsError
-from b2ct.model import Role
+from b2ct.model import RELEASES, Family, ReleaseId, Role
 from b2ct.new.addresses import free_addresses, is_host_address
 from b2ct.new.field import NONE, answer_values
 from b2ct.new.nics import Uplink, uplink
@@ -28,17 +28,24 @@ class Profile:
 
     kind: str
     uplink: Uplink
+    disk: str
     is_beside_san: bool
+    is_installed: bool
 
 
 @dataclass(frozen=True)
 class NewNode:
-    """A node of the new site.yml. ``addresses`` are by network, and ``hardware`` is a name."""
+    """A node of the new site.yml. ``addresses`` are by network, and ``hardware`` is a name.
+
+    Heartbeat needs the name of its interface. If that of the NIC is unknown, the node
+    ``needs_bridge``, because b2ct names a bridge itself.
+    """
 
     server: Server
     hardware: str
     addresses: Mapping[str, IPv4Address]
     is_fenced: bool
+    needs_bridge: bool
 
 
 @dataclass(frozen=True)
@@ -60,10 +67,16 @@ class Plan:
 
 
 def plan_nodes(
-    answers: Mapping[str, str], listed: Sequence[Server], san: NewSan | None, *, has_card: bool
+    answers: Mapping[str, str],
+    listed: Sequence[Server],
+    san: NewSan | None,
+    disks: Mapping[str, str],
+    *,
+    has_card: bool,
 ) -> Plan:
     """Return the nodes for the ``listed`` servers, or else as many as the answers ask for.
 
+    ``disks`` has the disk of those kinds of hardware that differ from the answer.
     ``has_card`` says whether the admin has named the NIC on the service network.
 
     :raises ProblemsError: a server contradicts the answers, or the subnet is too small.
@@ -79,15 +92,29 @@ def plan_nodes(
     for server, own_uplink in _with_uplinks(servers, uplink(answers), has_card=has_card):
         macs = _used_macs(server, own_uplink, answers)
         is_beside_san = san is not None and Role.HYPERVISOR not in server.roles
-        profile = Profile(server.kind, own_uplink, is_beside_san)
+        disk = disks.get(server.kind, answers["disk"])
+        profile = Profile(server.kind, own_uplink, disk, is_beside_san, server.system is not None)
         if profile not in names:
             names[profile] = _profile_name(profile, used_names)
             used_names.add(names[profile])
         own_addresses = {"service": addresses[server.name], **storage.get(server.name, {})}
-        is_fenced = server.name in fenced
-        nodes.append(NewNode(replace(server, macs=macs), names[profile], own_addresses, is_fenced))
+        has_named_interface = has_card or server.has_real_nic_name or server.system is not None
+        nodes.append(
+            NewNode(
+                replace(server, macs=macs),
+                names[profile],
+                own_addresses,
+                is_fenced=server.name in fenced,
+                needs_bridge=_runs_heartbeat(server, answers) and not has_named_interface,
+            )
+        )
     by_use = sorted(names, key=lambda profile: profile.is_beside_san)
     return Plan(tuple(nodes), {names[profile]: profile for profile in by_use})
+
+
+def _runs_heartbeat(server: Server, answers: Mapping[str, str]) -> bool:
+    is_debian = RELEASES[ReleaseId(answers["release"])].family is Family.DEBIAN
+    return "vip" in answers and Role.CONTROL in server.roles and is_debian
 
 
 def _placeholders(answers: Mapping[str, str]) -> list[Server]:
@@ -211,7 +238,9 @@ def _with_uplinks(
     problems = []
     for server, fitted_server in zip(servers, fitted, strict=True):
         is_own_nic_clear = len(server.macs) == 1 or has_server_without_mac
-        if fitted_server:
+        if server.system:
+            yield server, server.system.uplink
+        elif fitted_server:
             yield fitted_server, answered
         elif not has_card or (is_answer_used and is_own_nic_clear and not answered.bond_mode):
             yield server, Uplink(server.nic, (server.nic,), "", answered.vlan)

@@ -10,7 +10,8 @@ from typing import Final
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import Role
 from b2ct.new.addresses import LISTED_ADDRESSES, LISTED_BMCS, usual_subnet
-from b2ct.new.field import YES
+from b2ct.new.field import NO, YES
+from b2ct.new.nics import Uplink
 
 #: The key of the answers that marks a site of one server, which no list describes.
 UNLISTED_SERVER: Final = "unlisted_server"
@@ -20,11 +21,26 @@ _ONE_SERVER_COUNTS: Final = {"controls": "1", "hypervisors": "0"}
 
 
 @dataclass(frozen=True)
+class InstalledSystem:
+    """What a server that already has a system says about it. ``login`` is b2ct's account there."""
+
+    release: str
+    uplink: Uplink
+    login: str
+    needs_sudo_password: bool
+    has_dhcp: bool
+    domain: str
+    name_servers: tuple[str, ...]
+    timezone: str
+
+
+@dataclass(frozen=True)
 class Server:
     """What is known about one of the admin's servers; the other values are empty.
 
     ``kind`` is its model or kind of hardware. ``nic`` is the key of ``macs`` that is on the service
-    network; ``is_nic_named`` is false if the list does not say what the server calls that NIC.
+    network. ``is_nic_named`` is false if that is its only NIC, and the list has no name for it;
+    ``has_real_nic_name`` is true only if the list gives the name that the server itself uses.
     """
 
     name: str
@@ -39,8 +55,10 @@ class Server:
     macs: Mapping[str, str] = field(default_factory=dict)
     nic: str = ""
     is_nic_named: bool = True
+    has_real_nic_name: bool = True
     bmc: str = ""
     kind: str = ""
+    system: InstalledSystem | None = None
 
     def problem(self, message: str, hint: str) -> Problem:
         """Return a problem that points to this server's line in the list."""
@@ -101,7 +119,38 @@ def preset_for(servers: Sequence[Server]) -> Preset:
     elif any(server.serial and not server.macs for server in servers):
         suggested["card"] = ""  # without a MAC address, the installer finds the NIC by its name
     known = {key: value for key, value in known.items() if value}
-    return Preset(tuple(servers), known, suggested, unasked)
+    preset = Preset(tuple(servers), known, suggested, unasked)
+    return _with_system(preset, servers[0].system) if servers[0].system else preset
+
+
+def _with_system(preset: Preset, first: InstalledSystem) -> Preset:
+    """Add what installed servers say. Their disks do not matter, and their NICs are known."""
+    servers = preset.servers
+    controls = [server for server in servers if Role.CONTROL in server.roles]
+    if len(controls) > 1:
+        message = "an HA pair needs volumes for DRBD, which only the installer creates"
+        raise ProblemsError([controls[1].problem(message, "leave out --installed, or this role")])
+    _shared("VLAN", servers, lambda server: server.system and (server.system.uplink.vlan or "none"))
+    card = " ".join(first.uplink.nics) + (f".{first.uplink.vlan}" if first.uplink.vlan else "")
+    known = {
+        "release": _shared("release", servers, lambda one: one.system and one.system.release),
+        "card": card,
+        "bond_mode": first.uplink.bond_mode,
+        "used_disks": NO,
+    }
+    found = {
+        "domain": first.domain,
+        "admin": "" if first.login == "root" else first.login,
+        "dns": " ".join(first.name_servers),
+        "timezone": first.timezone,
+    }
+    found = {key: value for key, value in found.items() if value}
+    return Preset(
+        servers,
+        {**preset.known, **{key: value for key, value in known.items() if value}},
+        {**preset.suggested, **found, "gateway": ""},
+        preset.unasked | found.keys() | {"disk"},
+    )
 
 
 def is_plain_hypervisor(roles: Sequence[Role]) -> bool:

@@ -16,6 +16,12 @@ Interface = Mapping[str, Any]
 Link = Mapping[str, Any]
 
 
+@pytest.fixture(autouse=True)
+def _skip_unmanaged(variables: Mapping[str, Any]) -> None:
+    if not variables.get("network_managed", True):
+        pytest.skip("this host keeps its own network settings (network_managed)")
+
+
 @pytest.fixture(scope="session")
 def interfaces(variables: Mapping[str, Any]) -> Sequence[Interface]:
     """Return the network devices of site.yml."""

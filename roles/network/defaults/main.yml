@@ -1,4 +1,5 @@
 ---
+network_managed: true
 network_interfaces: []
 network_dns_servers: []
 network_dns_search: []

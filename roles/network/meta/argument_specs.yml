@@ -143,6 +143,9 @@ argument_specs:
         type: list
         elements: str
         description: Search domains.
+      network_managed:
+        type: bool
+        description: Whether to configure the network. With V(false), the host keeps its own settings.
       network_confirm_seconds:
         type: int
         description:

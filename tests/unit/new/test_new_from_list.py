@@ -171,6 +171,39 @@ def test_pair_and_san_are_fenced_at_the_listed_bmcs() -> None:
 
 
 @pytest.mark.parametrize(
+    ("header", "options", "interface"),
+    [
+        ("MAC", "", "br-service"),
+        ("NIC2", "", "br-service"),
+        ("ens1f0", "", "ens1f0"),
+        ("MAC", "--card ens5", "ens5"),
+    ],
+)
+def test_heartbeat_gets_no_made_up_interface_name(
+    header: str, options: str, interface: str
+) -> None:
+    site = checked_site(PAIR.replace("MAC", header), options)
+    assert site.resolved["a"].service_link.interface == interface
+    assert list(virtual_networks(site)) == ["machines"]
+    assert [note.hint for note in read_site(FOLDER).notes] == ["name a second network under links"]
+
+
+def test_each_model_can_have_its_own_disk() -> None:
+    options = f"--servers {VENDOR_EXPORT} --disk 'ssd 480GB' --disk-of 'poweredge r750=mirror nvme'"
+    assert run_new("torino", "--ssh-key", SSH_KEY, *shlex.split(options)).exit_code == 0
+    disks = [node.disk for node in load_site(FOLDER).resolved.values()]
+    assert [(disk.rule.type, disk.raid) for disk in disks] == [("ssd", None), ("nvme", 1)]
+
+
+@pytest.mark.usefixtures("terminal")
+def test_terminal_asks_for_the_disk_of_each_model() -> None:
+    arguments = ("new", "torino", "--servers", str(VENDOR_EXPORT), "--ssh-key", SSH_KEY)
+    result = b2ct(*arguments, answers="\n" * 3 + "ssd\nnvme\n" + "\n" * 3)
+    assert "PowerEdge R750: Disk to install on" in result.stdout
+    assert [node.disk.rule.type for node in load_site(FOLDER).resolved.values()] == ["ssd", "nvme"]
+
+
+@pytest.mark.parametrize(
     ("text", "options", "message"),
     [
         (THREE, "--hypervisors 5", "--hypervisors: 5 contradicts the servers, which give 2"),
@@ -196,6 +229,7 @@ def test_pair_and_san_are_fenced_at_the_listed_bmcs() -> None:
         (TWO_PORTS, "--card ens5", "--card names ens5, but a has eno1, eno2"),
         (TAGS, "--card eno1", "--subnet: is needed, because the list does not give it"),
         (TAGS, "--subnet 192.0.2.0/24", "--card: is needed, because the list does not give it"),
+        (THREE, "--disk-of big=ssd", "the list has no model or hardware 'big'"),
         ("", "--column a=node", "add --servers LIST"),
         ("", "--all-in-one --hypervisors 2", "--hypervisors: 2 contradicts"),
     ],
