@@ -357,6 +357,7 @@ class _ListReader:
         elif primary_rows and row not in primary_rows:
             self.left_out[row.line] = "not the primary MAC address"
         else:
+            had_address = bool(server.addresses)
             self._add_addresses(row, server)
             if _VIRTUAL_TYPE.fullmatch(self._cell(row, ColumnUse.NIC_TYPE)) or (
                 is_unknown_nic and _VIRTUAL_NAME.fullmatch(listed_name)
@@ -368,3 +369,5 @@ class _ListReader:
             else:
                 server.macs[nic] = self._parse_mac(row, self._columns_for(ColumnUse.MAC)[0])
                 server.nic_labels[nic] = listed_name
+                if server.addresses and not had_address:
+                    server.facts["address_nic"] = nic

@@ -30,7 +30,7 @@ def new_site_servers(
     """Return the servers for a new site.
 
     ``control_count`` applies if the list names no control node. ``choose`` asks which of several
-    NICs is on the service network; without it, that is the first.
+    NICs is on the service network; without it, that is the one with the address, or the first.
 
     :raises ProblemsError: for each line that a new site cannot use.
     """
@@ -39,7 +39,13 @@ def new_site_servers(
         raise ProblemsError(problems)
     names = _names(listed, roles)
     servers = [_server(*arguments) for arguments in zip(listed, names, roles, strict=True)]
-    return list(_with_chosen_nics(servers, choose)) if choose else servers
+    if choose is None:
+        return servers
+    chosen: dict[tuple[str, ...], str] = {}
+    return [
+        server if entry.address_nic in entry.macs else _with_chosen_nic(server, choose, chosen)
+        for server, entry in zip(servers, listed, strict=True)
+    ]
 
 
 def _roles(listed: Sequence[ListedServer], control_count: int | None) -> list[tuple[Role, ...]]:
@@ -89,6 +95,9 @@ def _problems(
         if server.addresses and not _ipv4_addresses(server):
             hint = "enter one, or leave the addresses out with --column 'HEADER=ignore'"
             yield server.problem("a new site needs an IPv4 address for each server", hint)
+        if any(subnet.version == 4 and subnet.num_addresses < 4 for subnet in server.subnets):
+            hint = "correct the netmask; b2ct does not support a rented server's single address"
+            yield server.problem("its subnet has no room for a gateway", hint)
         if server.domain and not cells.any_parses(_check_domain, [server.domain]):
             yield server.problem(f"{server.domain!r} is not a domain", "correct the host name")
 
@@ -119,6 +128,7 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         if isinstance(subnet, IPv4Network) and addresses[0] in subnet
     )
     macs = _macs_by_site_name(listed)
+    address_mac = listed.macs.get(listed.address_nic)
     listed_nics = [*listed.macs, *listed.empty_cards]
     return Server(
         name=name,
@@ -127,11 +137,12 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         line=listed.line,
         domain=listed.domain,
         addresses=addresses,
+        ipv6_addresses=tuple(str(address) for address in listed.addresses if address.version == 6),
         subnet=next(subnets, None),
         gateway=listed.gateway if isinstance(listed.gateway, IPv4Address) else None,
         serial=listed.usable_serial,
         macs=macs,
-        nic=next(iter(macs), ""),
+        nic=next((nic for nic, mac in macs.items() if address_mac in (None, mac)), ""),
         is_nic_named=len(listed_nics) != 1 or not _is_unnamed(listed_nics[0]),
         has_real_nic_name=all(is_kernel_nic_name(nic) for nic in listed.macs),
         bmc=bmc_host(listed.board),
@@ -159,16 +170,14 @@ def _macs_by_site_name(server: ListedServer) -> dict[str, str]:
     return dict(zip(names, server.macs.values(), strict=False))
 
 
-def _with_chosen_nics(servers: Sequence[Server], choose: Choose) -> Iterator[Server]:
-    """Ask which NIC is on the service network, once for servers of one kind with equal NICs."""
-    chosen: dict[tuple[str, ...], str] = {}
-    for server in servers:
-        key = (server.kind, *server.macs)
-        if len(server.macs) > 1 and key not in chosen:
-            question = (
-                f"Which NIC of {server.name} and equal servers is on the service network?"
-                " For a bond, start again with --card."
-            )
-            options = [f"{nic} ({mac})" for nic, mac in server.macs.items()]
-            chosen[key] = list(server.macs)[choose(question, options, 0)]
-        yield replace(server, nic=chosen.get(key, server.nic))
+def _with_chosen_nic(server: Server, choose: Choose, chosen: dict[tuple[str, ...], str]) -> Server:
+    """Ask which NIC is on the service network; ``chosen`` keeps the answers for equal servers."""
+    key = (server.kind, *server.macs)
+    if len(server.macs) > 1 and key not in chosen:
+        question = (
+            f"Which NIC of {server.name} and equal servers is on the service network?"
+            " For a bond, start again with --card."
+        )
+        options = [f"{nic} ({mac})" for nic, mac in server.macs.items()]
+        chosen[key] = list(server.macs)[choose(question, options, 0)]
+    return replace(server, nic=chosen.get(key, server.nic))

@@ -111,7 +111,8 @@ class ListedServer(ServerRecord):
 
     ``empty_cards`` names the NICs whose MAC address cell is empty, and ``nic_labels`` says what the
     list calls each NIC. ``hardware`` is its kind of hardware, in the admin's words. ``domain``,
-    ``subnets`` and ``gateway`` serve to write a new site.
+    ``subnets`` and ``gateway`` serve to write a new site, as does ``address_nic``, the NIC in
+    whose row its first address is.
     """
 
     cards: tuple[RecordedNic, ...] = ()
@@ -122,6 +123,7 @@ class ListedServer(ServerRecord):
     empty_cards: tuple[str, ...] = Field((), exclude=True)
     nic_labels: dict[str, str] = Field({}, exclude=True)
     hardware: Text = Field("", exclude=True)
+    address_nic: str = Field("", exclude=True)
     domain: str = Field("", exclude=True)
     subnets: tuple[IPv4Network | IPv6Network, ...] = Field((), exclude=True)
     gateway: IPv4Address | IPv6Address | None = Field(None, exclude=True)

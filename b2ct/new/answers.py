@@ -54,7 +54,9 @@ from b2ct.new.servers import UNLISTED_SERVER, Preset
 from b2ct.shared.suggest import did_you_mean
 from b2ct.text.decoding import decode_text
 
-_MIN_ADDRESSES: Final = 16
+#: One server and its gateway fit into a /30; an HA pair gets .11 and .12 on their cable.
+_MIN_ADDRESSES: Final = 4
+_MIN_CABLE_ADDRESSES: Final = 16
 _VIP_OFFSET: Final = 5
 #: The answer for the number of control nodes that makes an HA pair.
 _HA_CONTROL_COUNT: Final = "2"
@@ -163,12 +165,12 @@ def _check_release(text: str) -> str:
     return text
 
 
-def _check_subnet(text: str) -> str:
+def _check_subnet(text: str, min_addresses: int = _MIN_ADDRESSES) -> str:
     """Validate an IPv4 subnet, and refuse one that is too small for a site."""
     subnet = IPv4Network(fits_type(Subnet4)(text))
-    if subnet.num_addresses < _MIN_ADDRESSES:
+    if subnet.num_addresses < min_addresses:
         raise ValueError(
-            f"{subnet} is too small; give a subnet with {_MIN_ADDRESSES} addresses or more"
+            f"{subnet} is too small; give a subnet with {min_addresses} addresses or more"
         )
     return str(subnet)
 
@@ -381,7 +383,7 @@ FIELDS: Final[tuple[Field, ...]] = (
         "ha_subnet",
         "Subnet for this cable, which your site does not use",
         "IPv4 subnet for that cable, which your site does not use. Default: 10.21.0.0/24, if free.",
-        _check_subnet,
+        lambda text: _check_subnet(text, _MIN_CABLE_ADDRESSES),
         lambda workstation, answers: free_ha_subnet(answers),
         lambda answers: overlap_problem(answers, "ha_subnet"),
         only=Condition(

@@ -45,7 +45,7 @@ def summary(answers: Answers, values: Mapping[str, str | None], preset: Preset) 
     unused_addresses = [
         str(address)
         for node in answers.plan.nodes
-        for address in node.server.addresses
+        for address in (*node.server.addresses, *node.server.ipv6_addresses)
         if address not in node.addresses.values()
     ]
     if unused_addresses:

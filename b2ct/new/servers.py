@@ -49,6 +49,7 @@ class Server:
     line: int = 0
     domain: str = ""
     addresses: tuple[IPv4Address, ...] = ()
+    ipv6_addresses: tuple[str, ...] = ()
     subnet: IPv4Network | None = None
     gateway: IPv4Address | None = None
     serial: str = ""
@@ -116,6 +117,7 @@ def preset_for(servers: Sequence[Server]) -> Preset:
     unasked = _RARELY_CHANGED
     if all(server.macs for server in servers):
         unasked |= {"card"}
+        suggested["card"] = hypervisors[0].nic if hypervisors else servers[0].nic
     elif any(server.serial and not server.macs for server in servers):
         suggested["card"] = ""  # without a MAC address, the installer finds the NIC by its name
     known = {key: value for key, value in known.items() if value}

@@ -163,6 +163,17 @@ def test_card_option_chooses_or_names_the_nic(
     assert (list(node.used_nics), node.macs) == (used_nics, macs)
 
 
+def test_nic_with_the_address_is_on_the_service_network() -> None:
+    text = f"name,interface,MAC,IP\na,eno1,{MAC}1,\na,eno2,{MAC}2,192.0.2.31\n"
+    assert checked_site(text).resolved["a"].macs == {"eno2": f"{MAC}2"}
+
+
+def test_guesses_and_unused_addresses_are_shown() -> None:
+    result = run_with_list(f"name,MAC,IP,IPv6\na,{MAC}1,192.0.2.31,2001:db8::31\n")
+    assert "on no network of the site: 2001:db8::31" in result.stdout
+    assert "assumed: --subnet 192.0.2.0/24 --gateway 192.0.2.1 " in result.stdout
+
+
 def test_pair_and_san_are_fenced_at_the_listed_bmcs() -> None:
     site = checked_site(PAIR, "--san fc --luns 3600508b400105e210000900000490000")
     assert (site.ha_nodes, site.cluster_nodes) == (("a", "b"), ("c", "d"))
@@ -229,6 +240,7 @@ def test_terminal_asks_for_the_disk_of_each_model() -> None:
         (TWO_PORTS, "--card ens5", "--card names ens5, but a has eno1, eno2"),
         (TAGS, "--card eno1", "--subnet: is needed, because the list does not give it"),
         (TAGS, "--subnet 192.0.2.0/24", "--card: is needed, because the list does not give it"),
+        (THREE.replace(".31", ".31/32"), "", "csv:2: its subnet has no room for a gateway"),
         (THREE, "--disk-of big=ssd", "the list has no model or hardware 'big'"),
         ("", "--column a=node", "add --servers LIST"),
         ("", "--all-in-one --hypervisors 2", "--hypervisors: 2 contradicts"),
