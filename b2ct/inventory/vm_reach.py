@@ -172,9 +172,14 @@ def _ipv6_leases(site: Site) -> Iterator[IPv6Network]:
 
 def is_for_vms(site: Site, ports: Ports) -> bool:
     """Return whether a node's service is public, is meant for VMs, or admits some explicitly."""
-    if not ports.sources or ports.name in _GUEST_SERVICES:
-        return True
-    subnets = [_subnet_of(source) for source in ports.sources if source not in site.service_subnets]
+    is_public = not ports.sources
+    return is_public or ports.name in _GUEST_SERVICES or _admits_vms(site, tuple(ports.sources))
+
+
+@cache_per_site
+def _admits_vms(site: Site, sources: tuple[str, ...]) -> bool:
+    """Return whether VMs are among the sources, which are often the addresses of all nodes."""
+    subnets = [_subnet_of(source) for source in sources if source not in site.service_subnets]
     return any(subnet and any(map(subnet.overlaps, _leases(site))) for subnet in subnets)
 
 
