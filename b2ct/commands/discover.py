@@ -167,7 +167,7 @@ def command(
         prompts.prompt_choice if interactive else prompts.accept_suggestion,
     )
     new_text = edited_site(old_text, old_site, plan, comparison)
-    notes = [*plan.notes, *bmc_address_clashes(old_site, bmc_addresses, str(file))]
+    notes = list(plan.notes)
     discovery = Discovery(old_site, server_list, comparison, plan)
     if not as_json:
         click.echo("\n".join(discovery.lines(notes)))
@@ -175,7 +175,10 @@ def command(
         _print_diff(old_text, new_text, file)
     new_site = _validate_edited_site(new_text, file)
     records_by_node = {plan.node_name(finding): finding.record for finding in findings}
-    for note in fencing_notes(old_site, new_site, records_by_node, str(file)):
+    for note in (
+        *bmc_address_clashes(new_site, bmc_addresses, str(file)),
+        *fencing_notes(old_site, new_site, records_by_node, str(file)),
+    ):
         click.echo(note, err=True)  # JSON on stdout must stay valid
         notes.append(note)
     should_write = new_text != old_text and not dry_run

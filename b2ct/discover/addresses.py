@@ -19,7 +19,8 @@ class FreeAddresses:
 
     def __init__(self, site: Site, reserved: Iterable[Address] = ()) -> None:
         self._site = site
-        self._taken: set[Address] = held_addresses(site).union(reserved, _device_addresses(site))
+        self._reserved = set(reserved)
+        self._taken = held_addresses(site).union(self._reserved, _device_addresses(site))
         self._last_allocated: dict[tuple[str, str, int], Address] = {}
 
     def is_first_from(self, node: ResolvedNode, offset: int) -> bool:
@@ -30,13 +31,12 @@ class FreeAddresses:
         ip_settings = self._ip_settings(link.network_name, 4)
         subnet = ip_settings.subnet
         start = int(subnet[offset % subnet.num_addresses])
-        free = self._first_free_after(ip_settings, start - 1)
-        free = free or self._first_free_after(ip_settings, int(subnet.network_address))
-
-        def distance(address: Address) -> int:
-            return (int(address) - start) % subnet.num_addresses
-
-        return free is None or distance(link.ipv4.ip) < distance(free)
+        own = int(link.ipv4.ip)
+        if own < start:  # the search has wrapped around the end of the subnet
+            if self._first_free_after(ip_settings, start - 1):
+                return False
+            start = int(subnet.network_address)
+        return self._first_free_after(ip_settings, start - 1, own) is None
 
     def for_copy_of(
         self,
@@ -49,7 +49,7 @@ class FreeAddresses:
 
         An address from the server list wins. Otherwise the copied node's "dhcp" or "auto" is kept,
         and its static address is replaced by the next free one after those of the same name series.
-        With ``keep``, the server takes that node's place, and so its static addresses too.
+        With ``keep``, the server takes that node's place, and its static addresses unless reserved.
         """
         addresses: dict[str, Any] = {}
         written = self._site.nodes[copied.name].addresses
@@ -65,9 +65,11 @@ class FreeAddresses:
             for version, address in ((4, ipv4), (6, ipv6)):
                 if version in from_list.get(network, ()):
                     by_family[f"ipv{version}"] = from_list[network][version]
-                elif isinstance(address, str) or (keep and address is not None):
+                elif address is None:
+                    continue
+                elif isinstance(address, str) or (keep and address not in self._reserved):
                     by_family[f"ipv{version}"] = str(address)
-                elif address is not None:
+                else:
                     allocated = self._allocate_after(name_prefix(copied.name), network, version)
                     by_family[f"ipv{version}"] = str(allocated)
             is_single_value = len(by_family) == 1 and by_family.get("ipv6") != "auto"
@@ -106,10 +108,12 @@ class FreeAddresses:
             "give it a larger subnet, or shorten a range of vm_ranges",
         )
 
-    def _first_free_after(self, ip_settings: IpConfig, start: int) -> Address | None:
-        """Return the first usable address above ``start``, outside the VM ranges; or None."""
+    def _first_free_after(
+        self, ip_settings: IpConfig, start: int, end: int | None = None
+    ) -> Address | None:
+        """Return the first usable address above ``start`` and up to ``end``; or None."""
         candidate = start + 1
-        end = int(ip_settings.subnet.broadcast_address)
+        end = end or int(ip_settings.subnet.broadcast_address)
         while candidate <= end:
             address = ip_settings.subnet[candidate - int(ip_settings.subnet.network_address)]
             vm_range = ip_settings.vm_range_of(address)

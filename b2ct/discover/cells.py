@@ -25,6 +25,10 @@ _MAC: Final = re.compile(
     r"(?<![\w:-])(?:X{1,2}(?::X{1,2}){5}|XX([. -])XX(?:\1XX){4}|X{4}([.: -])X{4}\2X{4}"
     r"|X{6}[:-]X{6}|(?:0x)?X{12})(?![\w:-])".replace("X", "[0-9A-Fa-f]")
 )
+#: The factory names of BMCs, which management consoles show for a server without a host name.
+_BMC_HOST_NAME: Final = re.compile(
+    r"(idrac|xcc|ilo)-.+|ilo[a-z]{2}(?=\w*\d)\w{8}(\..+)?", re.IGNORECASE
+)
 _check_mac: Final = fits_type(Mac)
 _check_host_name: Final = fits_type(HostName)
 _ROLE_SYNONYMS: Final = {
@@ -67,6 +71,11 @@ def is_empty(cell: str) -> bool:
 def is_addresses(cell: str) -> bool:
     """Return whether a cell has one or more IP addresses, and nothing else."""
     return any_parses(read_addresses, [cell])
+
+
+def is_bmc_host_name(cell: str) -> bool:
+    """Return whether a cell is the name of a BMC, such as ``idrac-7QX5KM3``."""
+    return _BMC_HOST_NAME.fullmatch(cell) is not None
 
 
 def has_mac(text: str) -> bool:
@@ -140,6 +149,8 @@ def read_node(cell: str, domain: str | None) -> str:
     name = read_text(cell).lower().rstrip(".")
     if is_addresses(name):
         raise ValueError(f"{cell} is an address, not a host name")
+    if is_bmc_host_name(name):
+        raise ValueError(f"{cell} is the name of a BMC; write that of the server")
     return _check_host_name(name.removesuffix(f".{domain or read_domain(cell)}"))
 
 

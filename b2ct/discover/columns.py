@@ -251,6 +251,8 @@ def _ignore_if_values_differ(column: Column, resolver: NameResolver) -> Column:
         reason = "empty"
     elif column.use is ColumnUse.ROLE and column.rank > 1:
         reason = "" if cells.any_parses(cells.read_roles, column.values) else "no role of b2ct"
+    elif column.use is ColumnUse.NODE and all(map(cells.is_bmc_host_name, column.values)):
+        reason = "names of BMCs"
     elif column.use is ColumnUse.NODE and column.rank > 1:
         reason = "" if _has_host_names(column, resolver) else "no host names"
     return replace(column, use=ColumnUse.IGNORE, why=reason) if reason else column
@@ -309,7 +311,7 @@ def _detect_row_per_nic(columns: list[Column], resolver: NameResolver) -> list[C
             for column in columns
         ]
         mac_columns = [column for column in mac_columns if column not in all_macs_columns]
-    if len(mac_columns) != 1:
+    if len({column.nic for column in mac_columns}) != 1:
         return columns
 
     def holds_nic_names(column: Column) -> bool:

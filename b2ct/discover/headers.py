@@ -93,7 +93,7 @@ HEADER_PATTERNS: Final = {
 }
 #: These headers count only in a list with one row per NIC.
 PER_NIC_HEADERS: Final = {
-    ColumnUse.NIC: r"(network)?(interface|card|nic|adapter|port|if|iface)(name)?|name",
+    ColumnUse.NIC: r"(network)?(interface|card|nic|adapter|port|if|iface)(name)?|name|fqdd",
     ColumnUse.NIC_TYPE: r"type",
     ColumnUse.MANAGEMENT_ONLY: r"(management|mgmt)only",
     ColumnUse.PRIMARY: r"(is)?primary",
@@ -103,7 +103,7 @@ BMC_WORD: Final = re.compile(
     r"\d*(mac|ip)?(address)?"
 )
 MAC_WORDS: Final = re.compile(
-    r"(?<![a-z])(mac(add?resse?)?|hwaddr|add?ress(es?)?|addr|indirizzo)(?![a-z])",
+    r"(?<![a-z])(mac(add?resse?)?|hwaddr|add?ress(es?)?|addr|indirizzo|permanent|current)(?![a-z])",
     re.IGNORECASE,
 )
 _IP_WORDS: Final = re.compile(r"ip(v?[46])?(addr|address)?|add?ress(es?)?|addr|indirizzo")
@@ -112,6 +112,8 @@ GATEWAY_WORDS: Final = frozenset({"gateway", "gw", "router"})
 #: Dell's names for NIC ports (FQDD): NIC.Embedded.PORT-1-1, and NIC.Integrated or NIC.Slot with
 #: CARD-PORT-PARTITION.
 _DELL_NIC: Final = re.compile(r"NIC\.(Embedded|Integrated|Slot)\.(\d+)-(\d+)(?:-1)?", re.IGNORECASE)
+#: HPE's name for an onboard port.
+_HPE_NIC: Final = re.compile(r"Embedded LOM ?1?\W+Port (\d+)", re.IGNORECASE)
 #: The header of a MAC address column that does not name a specific NIC.
 _GENERIC_MAC_HEADER: Final = re.compile(
     r"|mac|primary|hardware|hw|physical|ethernet|nic|lan|pxe|boot|host|node|server"
@@ -259,6 +261,8 @@ class NameResolver:
                 "integrated": f"integrated{second}",
                 "slot": f"ens{first}f{int(second) - 1}",
             }[place.lower()]
+        if hpe_match := _HPE_NIC.search(text):
+            return f"NIC{hpe_match[1]}"
         if stripped.isdecimal() and stripped != text:
             stripped = f"MAC{stripped}"
         name = stripped.replace(" ", "") or (text if text.casefold() == "mac" else "mac")

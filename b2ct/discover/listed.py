@@ -56,7 +56,8 @@ def listed_macs(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
             )
         if candidates[0] not in server.macs:
             label = server.nic_labels[candidates[0]]
-            raise MismatchError(f"{label} is empty", f"enter the MAC address of {nic}")
+            hint = f"enter the MAC address of {nic}, or add the server's hardware to site.yml"
+            raise MismatchError(f"{label} is empty", hint)
         macs[nic] = server.macs[candidates[0]]
     return macs
 

@@ -78,9 +78,13 @@ def _is_console_export(columns: Sequence[Column]) -> bool:
 
 def _with_vendor_use(column: Column, columns: Sequence[Column]) -> Column:
     """Read OpenManage's "Identifier" as the service tag, and NetBox's "Type" as the model."""
-    if column.use is not ColumnUse.IGNORE or column.rank < 0 or not column.values:
-        return column
     key = header_key(column.header)
+    if column.rank < 0 or not column.values:
+        return column
+    if key == "type" and _is_console_export(columns):  # OpenManage calls each server "Compute"
+        return replace(column, use=ColumnUse.IGNORE, why="the type of device")
+    if column.use is not ColumnUse.IGNORE:
+        return column
     if key == "identifier" and _is_console_export(columns):
         return replace(column, use=ColumnUse.SERIAL, why="", rank=2)
     if key == "type" and any(header_key(other.header) == "manufacturer" for other in columns):

@@ -75,6 +75,22 @@ def test_netmask_and_gateway_of_the_bmcs_are_not_those_of_the_nodes(read: Read) 
             id="iDRAC",
         ),
         pytest.param(
+            "Host Name,FQDD,Permanent MAC Address,Current MAC Address\n"
+            f"a,NIC.Integrated.1-1-1,{MAC_A},{MAC_A}\na,NIC.Integrated.1-2-1,{MAC_B},{MAC_B}",
+            "node card mac ignore",
+            id="iDRAC, a row for each NIC",
+        ),
+        pytest.param(
+            "Health State,Name,Identifier,Type\nOK,idrac-7QX5KM3,7QX5KM3,Compute",
+            "ignore ignore serial ignore",
+            id="OpenManage",
+        ),
+        pytest.param(
+            f"Server Name,Embedded LOM 1 Port 1 MAC,Embedded LOM 1 Port 2\na,{MAC_A},{MAC_B}",
+            "node NIC1 NIC2",
+            id="iLO",
+        ),
+        pytest.param(
             "Name,Server Name,Serial Number,Server Hardware Type,iLO IP Address\n"
             '"Encl1, bay 3",a,CZ4,DL360 Gen10 1,198.51.100.5',
             "ignore node serial model board",
@@ -147,6 +163,10 @@ def test_column_with_two_meanings_is_asked_about_or_refused(
 def test_openmanage_identifier_is_the_service_tag(read: Read) -> None:
     assert uses(read("Power State,Name,Identifier\nOn,a,7QX5KM3")) == "ignore node serial"
     assert uses(read("Name,Identifier\na,4711")) == "node ignore"
+
+
+def test_name_of_a_bmc_does_not_become_that_of_a_node(read: Read) -> None:
+    assert "idrac-CZ2 is the name of a BMC" in refusal(read, "Name,S/N\na,CZ1\nidrac-CZ2,CZ2")
 
 
 def test_admin_chooses_between_two_columns_of_names(read: Read) -> None:

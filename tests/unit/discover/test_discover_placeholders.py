@@ -116,6 +116,11 @@ def summary(nodes: dict[str, Any]) -> str:
             id="the site's own series",
         ),
         pytest.param(
+            "host,role,iLO,serial\na,head,192.0.2.41,CZ1\nb,kvm,192.0.2.21,CZ2",
+            "a co 11, b hy 23",
+            id="a BMC has the placeholder's address",
+        ),
+        pytest.param(
             "IP,serial\n192.0.2.41,CZ1\n192.0.2.42,CZ2",
             "control1 co 41, node1 hy 42, node2 hy 22",
             id="no names",
