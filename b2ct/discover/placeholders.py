@@ -100,7 +100,7 @@ class Placeholders:
         free = dict.fromkeys(name for name in self.why_kept if name in self)
         for name in claimed:
             free.pop(name, None)
-        owners = {}
+        owners: dict[str, str] = {}
         for name in free:
             addresses = map(str, fixed_addresses(self._site.nodes[name]))
             bmcs = fencing.fence_bmc_hosts(self._site.resolved[name])

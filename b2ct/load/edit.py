@@ -236,7 +236,7 @@ def _is_alias(key: yaml.Node, value: yaml.Node) -> bool:
     return bool(value.start_mark.index < key.start_mark.index)
 
 
-def _scalars(node: yaml.Node, parent_key: str) -> Iterator[tuple[str, bool, yaml.Node]]:
+def _scalars(node: yaml.Node | None, parent_key: str) -> Iterator[tuple[str, bool, yaml.Node]]:
     """Yield each scalar below a node, with the key above it, and whether it is a key itself."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
@@ -245,7 +245,7 @@ def _scalars(node: yaml.Node, parent_key: str) -> Iterator[tuple[str, bool, yaml
     elif isinstance(node, yaml.SequenceNode):
         for item in node.value:
             yield from _scalars(item, parent_key)
-    else:
+    elif node is not None:
         yield parent_key, False, node
 
 
