@@ -1,4 +1,27 @@
 ---
+# b2ct installed a site's node. A plain inventory's host may have the admin's own rules.
+- name: Protect the admin's own rules
+  when: not __base_of_site
+  block:
+    - name: Read nftables' rules
+      ansible.builtin.slurp:
+        src: /etc/nftables.conf
+      register: __base_old_rules
+      failed_when: false  # a missing file has no rules
+
+    - name: Refuse to drop firewall rules
+      ansible.builtin.assert:
+        that: __base_rule_lines | length == 0 or 'table inet b2ct' in __base_old_text
+        quiet: true
+        fail_msg: >-
+          /etc/nftables.conf has your own rules, such as '{{ __base_rule_lines | first | default('') }}', which the role would drop. Set
+          base_firewall to false, or list your ports in base_firewall_extra_rules and move the file away
+      vars:
+        __base_old_text: "{{ __base_old_rules.content | default('') | b64decode }}"
+        # Debian's own file has only empty chains.
+        __base_empty_line: "(#.*|flush ruleset|(table|chain) [^{]*[{]|type filter hook [a-z]+ priority [a-z0-9]+;( policy accept;)?|[}]|)$"
+        __base_rule_lines: "{{ __base_old_text.splitlines() | map('trim') | reject('match', __base_empty_line) | list }}"
+
 - name: Write nftables' rules
   ansible.builtin.template:
     src: etc/nftables.conf.j2
