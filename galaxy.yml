@@ -19,6 +19,6 @@ manifest:
     - include inventories/plain/hosts.ini inventories/plain/cloud.yml
     - recursive-include inventories/plain/group_vars all.yml cache.yml frontend.yml hypervisor.yml objects.yml
     - include tests/sanity/ignore-*.txt
-    - recursive-include plugins *.py README.md
+    - recursive-include plugins *.py *.txt README.md
     - recursive-include roles *
     - global-exclude *.py[co] *~ *.sw? *.img *.iso

@@ -26,6 +26,12 @@
   any_errors_fatal: true
   tags: [storage]
   tasks:
+    - name: Check the variables of the SAN
+      ansible.builtin.import_role:
+        name: b2ct.cloud.san
+        tasks_from: variables.yml
+      tags: [cluster]
+
     - name: Connect the disks
       ansible.builtin.import_role:
         name: b2ct.cloud.san

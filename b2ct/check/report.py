@@ -13,9 +13,11 @@ from b2ct.errors import Fault, Hazard, InstallFault, Note, Problem
 from b2ct.model import Site
 from b2ct.model.nodes.risks import Risk
 from b2ct.shared.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
+from b2ct.shared.rules.finding import Finding, Severity
 
 #: The settings that select the nodes' releases, for ``depends_on``.
 RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
+_KINDS: Final = {Severity.PROBLEM: Problem, Severity.FAULT: Fault, Severity.NOTE: Note}
 
 
 def merge_notes(notes: Iterable[Note], nodes: Collection[str]) -> tuple[Note, ...]:
@@ -117,6 +119,14 @@ class Report:
     ) -> None:
         """Report a fault for which the commands that make install media refuse the site, too."""
         self._add(InstallFault, path, message, hint, depends_on)
+
+    def add(
+        self, path: YamlPath, findings: Iterable[Finding], *, depends_on: Collection[YamlPath] = ()
+    ) -> None:
+        """Report what a rule that the roles share has found in the value at ``path``."""
+        for finding in findings:
+            kind = _KINDS[finding.severity]
+            self._add(kind, (*path, *finding.path), finding.message, finding.hint, depends_on)
 
     def risk(
         self,

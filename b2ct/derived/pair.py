@@ -131,9 +131,8 @@ def active_node_units(site: Site) -> list[str]:
     }
     if nat_network(site) is not None:
         units_by_service[HaService.OPENNEBULA].append("b2ct-vm-gateway.service")
-    return [unit for service in section.services for unit in units_by_service[service]] + list(
-        section.units
-    )
+    service_units = [unit for service in section.services for unit in units_by_service[service]]
+    return list(dict.fromkeys([*service_units, *section.units]))
 
 
 def drbd_minor(section: Ha, volume: str) -> int:

@@ -9,7 +9,6 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from b2ct.check.nodes.fencing import normalize_address
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.listed import MismatchError
 from b2ct.discover.profiles import SiteNode
@@ -17,7 +16,8 @@ from b2ct.discover.record import ServerRecord
 from b2ct.errors import Note
 from b2ct.model import BMC_AGENTS, FenceDevice, Node, ResolvedNode, Role, Site, merged_hardware
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.nodes.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
+from b2ct.shared.rules.fencing import NODE_PLACEHOLDER, PLUG_OPTIONS
+from b2ct.shared.rules.forms import normalize_address
 
 #: The fence agent options that select one server behind a shared device, such as a PDU.
 _OUTLET_OPTIONS: Final = frozenset({*PLUG_OPTIONS, "target", "uuid"})

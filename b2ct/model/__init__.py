@@ -10,12 +10,7 @@ from b2ct.model.clusters.ha import Ha, HaEngine, HaService
 from b2ct.model.clusters.san import Lun, San, SanDriver, SanTransport
 from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
 from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
-from b2ct.model.nodes.fencing import (
-    AGENTS_WITHOUT_POWER_OFF,
-    BMC_AGENTS,
-    FENCE_AGENTS,
-    FenceDevice,
-)
+from b2ct.model.nodes.fencing import FenceDevice
 from b2ct.model.nodes.general import Admin
 from b2ct.model.nodes.install import Question
 from b2ct.model.nodes.node import Addresses, Attachment, Hardware, Node
@@ -38,6 +33,7 @@ from b2ct.model.services.rocci import Rocci
 from b2ct.model.site import Site
 from b2ct.model.types import Role, format_size
 from b2ct.shared.network.devices import BondMode
+from b2ct.shared.rules.fencing import AGENTS_WITHOUT_POWER_OFF, BMC_AGENTS, FENCE_AGENTS
 
 __all__ = [
     "AGENTS_WITHOUT_POWER_OFF",

@@ -11,7 +11,7 @@ from typing import Literal
 from b2ct.model.clusters.cluster import SBD_AGENT
 from b2ct.model.networks.network import Network, Purpose, Route
 from b2ct.model.nodes.bmc import ResolvedBmc, merged_bmc, resolved_bmc
-from b2ct.model.nodes.fencing import ResolvedFenceDevice, resolved_fence_devices
+from b2ct.model.nodes.fencing import resolved_fence_devices
 from b2ct.model.nodes.kernel import ResolvedKernel
 from b2ct.model.nodes.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.nodes.releases import Family, Release
@@ -27,6 +27,7 @@ from b2ct.model.opennebula.cloud import VLAN
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role
 from b2ct.shared.node.network_drivers import BRIDGING
+from b2ct.shared.rules.fencing import ResolvedFenceDevice
 
 #: The longest interface name that the kernel accepts: IFNAMSIZ without the final NUL.
 MAX_INTERFACE_NAME = 15

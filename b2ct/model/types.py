@@ -18,6 +18,8 @@ from pydantic import (
 )
 
 from b2ct.model.marks import BARE_NUMBER, CaseMatters
+from b2ct.shared.rules import forms
+from b2ct.shared.rules.forms import format_size as format_size  # noqa: PLC0414 - beside parse_size
 
 #: The newest format of site.yml, lab.yml and vault.yml. A file that names none has format 1.
 FORMAT: Final = 1
@@ -73,6 +75,11 @@ def matching(pattern: str, description: str, max_length: int | None = None) -> S
     return StringConstraints(pattern=pattern, max_length=max_length)
 
 
+def within(limits: forms.Number) -> Any:  # noqa: ANN401 - pydantic's FieldInfo
+    """Return a constraint that a number must be within limits that the roles check, too."""
+    return Field(ge=limits.least, le=limits.most)
+
+
 def decimal_comma_problem(text: str) -> tuple[str, str] | None:
     """Return the message and hint for a number with a comma, like ``1,5 TB``; else None.
 
@@ -96,7 +103,7 @@ def _likely_size(number: str) -> str:
 
 def parse_size(
     value: Any,  # noqa: ANN401 - raw YAML scalar
-    minimum: int = 1 << 20,
+    minimum: int = forms.SIZE.least,
     likely_size: Callable[[str], str] = _likely_size,
 ) -> int:
     """Parse a size into bytes: ``40 GiB`` and ``40G`` are binary, ``480 GB`` is decimal.
@@ -117,7 +124,7 @@ def parse_size(
             f"{value!r} is not a size; write a number with a unit, such as 40GiB or 480GB"
         )
     size = int(float(match[1]) * _UNIT_BYTES[match[2].upper()])
-    if size >= 1 << 60:
+    if size > forms.SIZE.most:
         raise ValueError(f"{value!r} is larger than any disk; correct the number or its unit")
     if not match[2] and size < _UNIT_BYTES["M"]:
         raise ValueError(f"{value} has no unit; write for example {likely_size(match[1])}")
@@ -136,15 +143,6 @@ def _likely_drive_size(number: str) -> str:
     if float(number) < 32:
         return f"{number}TB"
     return f"{number}GB" if float(number) < 100_000 else f"{number}MB"
-
-
-def format_size(size: int) -> str:
-    """Format bytes in the largest binary unit that fits, such as ``1.5 GiB``."""
-    for unit, name in ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")):
-        if size >= unit:
-            number = size / unit
-            return f"{number:.0f} {name}" if number == int(number) else f"{number:.1f} {name}"
-    return f"{size} B"
 
 
 def _validate_mac(value: str) -> str:
@@ -338,28 +336,9 @@ DeviceName = Annotated[
         "a device name such as eno1 or bond0: letters, digits, - and _, 15 at most",
     ),
 ]
-#: A logical volume's name (lvm(8), "Valid names"), without characters that are special to a shell.
-VolumeName = Annotated[
-    str,
-    matching(
-        r"^[A-Za-z0-9_][A-Za-z0-9_.]{0,63}$",
-        "a volume name such as root or images: letters, digits, _ and inner dots, 64 at most",
-    ),
-]
-SectionName = Annotated[
-    str,
-    matching(
-        r"^[a-z][a-z0-9_]{0,31}$",
-        "a name of lower-case letters, digits and _, 32 at most, a letter first",
-    ),
-]
-MountPoint = Annotated[
-    str,
-    matching(
-        r"^/(?:[A-Za-z0-9._-]+(?:/[A-Za-z0-9._-]+)*)?$",
-        "a mount point such as / or /var/lib/one: absolute, and without blanks",
-    ),
-]
+VolumeName = Annotated[str, matching(*forms.VOLUME_NAME)]
+SectionName = Annotated[str, matching(*forms.SECTION_NAME)]
+MountPoint = Annotated[str, matching(*forms.MOUNT_POINT)]
 
 
 class Role(StrEnum):

@@ -10,11 +10,9 @@ from ipaddress import IPv4Address, IPv4Network
 from itertools import count, islice
 from typing import Final
 
-from b2ct.check.clusters.san import MAX_GFS2_MEMBERS
 from b2ct.model import SanTransport
 from b2ct.model.clusters.san import Iqn, Wwid
 from b2ct.model.networks.addresses import Address4, Subnet4
-from b2ct.model.nodes.fencing import NODE_PLACEHOLDER
 from b2ct.model.types import HostOrAddress
 from b2ct.new.addresses import (
     bmc_address_problem,
@@ -35,6 +33,8 @@ from b2ct.new.field import (
     or_none,
 )
 from b2ct.new.nics import check_nic, taken_nic_problem, uplink
+from b2ct.shared.rules.fencing import NODE_PLACEHOLDER
+from b2ct.shared.rules.san import MAX_GFS2_MEMBERS
 
 _TRANSPORTS: Final = {
     **dict.fromkeys(("fc", "fibrechannel", "fiberchannel"), SanTransport.FC),

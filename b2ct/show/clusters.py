@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from b2ct.derived.pair import HaPair, resolve_ha_pair
 from b2ct.model import BMC_AGENTS, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.clusters.cluster import SBD_AGENT
-from b2ct.model.nodes.fencing import ResolvedFenceDevice
+from b2ct.shared.rules.fencing import ResolvedFenceDevice
 
 _Row = tuple[str, ...]
 _SETTINGS_HEADER = ("setting", "value")

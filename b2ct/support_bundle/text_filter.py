@@ -207,6 +207,7 @@ def _source_vocabulary() -> frozenset[str]:
         *Path(str(ansible.origin)).parent.glob("modules/*.py"),
         *collection_folder("roles").glob("*/tasks/*.yml"),
         *collection_folder("plugins").rglob("*.py"),
+        *collection_folder("plugins").rglob("*.txt"),
         *data_folder("kickstart_templates").rglob("*.sh"),
     )
     calendar = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec"

@@ -14,6 +14,7 @@ import pytest
 
 from b2ct import __version__
 from tests.containers.released import COMMITS
+from tests.support.ansible.plain import WITHOUT_B2CT
 
 ROOT = Path(__file__).resolve().parents[2]
 COPY = ".ansible/collections/ansible_collections/b2ct/cloud"
@@ -31,11 +32,6 @@ PLUGINS_THAT_USE_B2CT = {
     "plugins/inventory/site.py",
     "plugins/lookup/shared.py",
 }
-#: Starts the Ansible program named by its first argument, as if b2ct were not installed.
-WITHOUT_B2CT = (
-    "import sys, importlib; sys.modules.update(b2ct=None, iso_builder=None, pydantic=None);"
-    " importlib.import_module(f'ansible.cli.{sys.argv[1]}').main(sys.argv[1:])"
-)
 
 
 def imports_of_b2ct(file: Path) -> set[str]:

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
+from b2ct.shared.rules import cluster as rules
 
 _ARBITRATOR_PATH: YamlPath = ("cluster", "arbitrator")
 _MEMBER_PATHS: tuple[YamlPath, ...] = (("nodes",), ("cluster", "nodes"))
@@ -25,12 +25,7 @@ def check_node(report: Report) -> None:
     if name not in site.nodes:
         report_missing(report, "nodes", _ARBITRATOR_PATH, name)
     elif name in site.cluster_nodes:
-        report.problem(
-            _ARBITRATOR_PATH,
-            f"{name!r} is a member of the cluster, and already has a vote",
-            "name another node, in a third location",
-            depends_on=_MEMBER_PATHS,
-        )
+        report.add(_ARBITRATOR_PATH, [rules.arbitrator_is_member(name)], depends_on=_MEMBER_PATHS)
     elif set(site.buildings.get(site.nodes[name].building or "", ())) & set(site.cluster_nodes):
         report.note(
             _ARBITRATOR_PATH,
@@ -73,10 +68,6 @@ def check_addresses(report: Report) -> None:
 def check_watchdog_timeout(report: Report) -> None:
     """Check that SBD's watchdog waits as long as Corosync does for the arbitrator's vote."""
     site = report.site
-    if site.cluster_arbitrator and site.sbd and site.sbd_times.watchdog < QDEVICE_SYNC_S:
-        report.problem(
-            ("cluster", "sbd", "watchdog_timeout"),
-            f"the arbitrator's vote can take {QDEVICE_SYNC_S} s, so with"
-            f" {site.sbd_times.watchdog} s SBD would distrust the quorum",
-            f"write at least {QDEVICE_SYNC_S}, or leave it out",
-        )
+    if site.cluster_arbitrator and site.sbd:
+        findings = rules.watchdog_before_vote(site.sbd_times.watchdog, rules.OR_DEFAULT)
+        report.add(("cluster", "sbd", "watchdog_timeout"), findings)

@@ -6,6 +6,7 @@ from b2ct.check.named import check_names, with_paths
 from b2ct.check.report import Report, short_list
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
+from b2ct.shared.rules import cluster as rules
 
 _NODES_PATH: YamlPath = ("cluster", "nodes")
 
@@ -30,13 +31,13 @@ def check_members(report: Report) -> None:
 
     named_nodes = with_paths(_NODES_PATH, site.cluster.nodes)
     check_names(report, "nodes", named_nodes, suggestions=hypervisors, is_suitable=is_hypervisor)
-    if len(_valid_members(site)) < 2:
-        report.problem(
-            _NODES_PATH if site.cluster.nodes else ("cluster",),
-            f"a cluster needs at least two hypervisors, not {len(_valid_members(site))}",
-            "name at least two hypervisors, or remove the section",
-            depends_on=[("nodes",)],
-        )
+    report.add(
+        _NODES_PATH if site.cluster.nodes else ("cluster",),
+        rules.too_few_members(
+            len(_valid_members(site)), "name at least two hypervisors, or remove the section"
+        ),
+        depends_on=[("nodes",)],
+    )
 
 
 def check_releases(report: Report) -> None:
@@ -144,8 +145,7 @@ def check_fencing(report: Report) -> None:
         if not site.resolved[name].fence:
             report.problem(
                 ("nodes", name),
-                f"no fencing: the members of the {section} cannot switch {name} off, so its data "
-                "would stay locked, or two nodes would write to it",
+                rules.no_fencing(name, section),
                 "add fence: with its BMC (docs/core/set-up-the-san.md), or"
                 " remove the section"
                 f" {section}",

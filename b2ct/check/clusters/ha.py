@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv6Address
-from typing import Final
 
 from b2ct.check.named import check_names, with_paths
 from b2ct.check.nodes.fencing import fence_device_path
@@ -13,7 +12,6 @@ from b2ct.derived.pair import front_end_pair, resolve_ha_pair
 from b2ct.derived.storage import placements
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import (
-    AGENTS_WITHOUT_POWER_OFF,
     DatabaseMode,
     Family,
     HaEngine,
@@ -27,12 +25,8 @@ from b2ct.model import (
 )
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import MARIADB_DATA, ONEADMIN_HOME
+from b2ct.shared.rules import ha as rules
 from b2ct.shared.suggest import did_you_mean
-
-#: Consecutive missed heartbeats before a node may count as dead: a busy node sometimes misses one.
-_MIN_MISSED_HEARTBEATS: Final = 5
-#: DRBD notices a broken link within 5 s, probes the other node for 5 s more, and then fences.
-_MIN_DEADTIME_S: Final = 15
 
 
 def check_nodes(report: Report) -> None:
@@ -48,13 +42,9 @@ def check_nodes(report: Report) -> None:
         repeat_hint="name the other node of the HA pair",
         is_suitable=lambda path, name: _check_is_control_node(report, path, name),
     )
-    if len(site.ha_nodes) != 2:
-        report.problem(
-            ("ha", "nodes") if site.ha.nodes else ("ha",),
-            f"an HA pair is two nodes, not {len(site.ha_nodes)}",
-            "name the two under nodes, or give exactly two nodes the role control",
-            depends_on=[("nodes",)],
-        )
+    hint = "name the two under nodes, or give exactly two nodes the role control"
+    if findings := list(rules.not_two_nodes(len(site.ha_nodes), hint)):
+        report.add(("ha", "nodes") if site.ha.nodes else ("ha",), findings, depends_on=[("nodes",)])
         return
     releases = [site.resolved[name].release for name in site.ha_nodes if name in site.resolved]
     if len({release.family for release in releases}) > 1:
@@ -109,7 +99,7 @@ def check_not_in_cluster(report: Report) -> None:
         if name in site.cluster_nodes:
             report.problem(
                 ("ha",),
-                f"{name} is in the hypervisors' cluster too",
+                rules.also_in_cluster(name),
                 "choose two nodes that are not hypervisors for the HA pair",
                 depends_on=[("nodes", name), ("cluster",)],
             )
@@ -127,21 +117,14 @@ def check_fencing(report: Report) -> None:
             continue
         for position, device in enumerate(site.resolved[name].fence):
             path = fence_device_path(site, name, position)
-            effect = AGENTS_WITHOUT_POWER_OFF.get(device.agent)
-            if effect is not None and path not in reported_paths:
+            if path not in reported_paths:
                 reported_paths.add(path)
-                report.problem(
-                    (*path, "agent"),
-                    f"{device.agent} leaves {name} running (it {effect}):"
-                    " both nodes of the HA pair would write to their own disks",
-                    "use an agent that cuts the power: one for the BMC, such as"
-                    " fence_ipmilan or fence_redfish, or one for the PDU",
-                    depends_on=[("nodes", name), ("ha",)],
-                )
+                findings = rules.leaves_power_on(name, device.agent)
+                report.add(path, findings, depends_on=[("nodes", name), ("ha",)])
         if not site.resolved[name].fence:
             report.problem(
                 ("ha",),
-                f"nothing can switch {name} off: both nodes could write at once",
+                rules.no_fencing(name),
                 "add fence: to the node, such as [{agent: fence_ipmilan, options: {ip: …}}]",
                 depends_on=[("nodes", name), ("hardware",)],
             )
@@ -214,28 +197,14 @@ def check_deadtime(report: Report) -> None:
     off.
     """
     section = report.site.ha
-    if section is not None and section.deadtime < _MIN_MISSED_HEARTBEATS * section.keepalive:
-        report.problem(
-            ("ha", "deadtime"),
-            f"a node would be fenced after {section.deadtime} s,"
-            f" with a heartbeat every {section.keepalive} s",
-            f"write {_MIN_MISSED_HEARTBEATS * section.keepalive} or more; 20 is usual",
-            depends_on=[("ha", "keepalive")],
-        )
+    if section is None:
+        return
+    path = ("ha", "deadtime")
+    findings = rules.too_few_heartbeats(section.deadtime, section.keepalive)
+    report.add(path, findings, depends_on=[("ha", "keepalive")])
     ha_pair = resolve_ha_pair(report.site)
-    if (
-        section is not None
-        and ha_pair is not None
-        and ha_pair.engine is HaEngine.HEARTBEAT
-        and section.deadtime < _MIN_DEADTIME_S
-    ):
-        report.problem(
-            ("ha", "deadtime"),
-            f"with Heartbeat {section.deadtime} s is too short: when all links break, both nodes"
-            " would switch each other off at once",
-            f"write {_MIN_DEADTIME_S} or more; 20 is usual",
-            depends_on=[("ha", "engine")],
-        )
+    if ha_pair is not None and ha_pair.engine is HaEngine.HEARTBEAT:
+        report.add(path, rules.mutual_fencing(section.deadtime), depends_on=[("ha", "engine")])
 
 
 def check_volumes(report: Report) -> None:
@@ -246,7 +215,6 @@ def check_volumes(report: Report) -> None:
     site = report.site
     if site.ha is None:
         return
-    volume_by_mount: dict[str, str] = {}
     for volume, ha_volume in site.ha.volumes.items():
         path: YamlPath = ("ha", "volumes", volume)
         sizes: dict[str, int | str] = {}
@@ -297,13 +265,9 @@ def check_volumes(report: Report) -> None:
                 "give both the same size",
                 depends_on=[("nodes",), ("hardware",)],
             )
-        if ha_volume.mount in volume_by_mount:
-            report.problem(
-                (*path, "mount"),
-                f"{volume_by_mount[ha_volume.mount]!r} is already mounted at {ha_volume.mount}",
-                "mount one of them elsewhere",
-            )
-        volume_by_mount.setdefault(ha_volume.mount, volume)
+    mounts = [(name, volume.mount) for name, volume in site.ha.volumes.items()]
+    for position, finding in rules.shared_mount_points(mounts):
+        report.add(("ha", "volumes", mounts[position][0]), [finding])
 
 
 def check_services(report: Report) -> None:
@@ -401,7 +365,7 @@ def _check_database_failover(report: Report) -> None:
     elif order.index(HaService.MARIADB) > order.index(HaService.OPENNEBULA):
         report.problem(
             ("ha", "services"),
-            "OpenNebula would start before its database",
+            rules.DATABASE_TOO_LATE,
             "write services: [mariadb, opennebula]",
         )
     if site.mariadb.nodes:
@@ -417,14 +381,9 @@ def _check_data_replicated(report: Report, service: HaService, folder: str) -> N
     """Report a service whose data directory is not on a replicated volume."""
     section = report.site.ha
     assert section is not None
-    if not any(
-        folder == volume.mount or folder.startswith(f"{volume.mount}/")
-        for volume in section.volumes.values()
-    ):
-        report.problem(
-            ("ha", "volumes"),
-            f"{folder} of {service.value} is not on a replicated volume: its data would not move"
-            " with the service",
-            f"mount a volume at {folder}",
-            depends_on=[("ha", "services"), ("opennebula", "database")],
-        )
+    mounts = [volume.mount for volume in section.volumes.values()]
+    report.add(
+        ("ha", "volumes"),
+        rules.unreplicated_data(service.value, folder, mounts),
+        depends_on=[("ha", "services"), ("opennebula", "database")],
+    )

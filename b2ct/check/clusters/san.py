@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 
@@ -14,17 +13,8 @@ from b2ct.derived.equipment import parse_endpoint
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Lun, ResolvedNode, San, SanDriver, SanTransport, Site, format_size
 from b2ct.model.nodes.storage import volume_group_name
-from b2ct.model.paths import VOLUME_GROUP
-from b2ct.shared.suggest import did_you_mean
-
-_LVM_GROUP_NAME = re.compile(r"vg-one-[0-9]+")
-#: The journal sizes that gfs2_jadd(8) of gfs2-utils 3 accepts; mkfs.gfs2 would accept smaller ones.
-_MIN_JOURNAL_BYTES = 32 << 20
-_MAX_JOURNAL_BYTES = 1 << 30
-#: Limits on GFS2 members: what Red Hat supports (access.redhat.com/articles/3069031), and MAX_NODES
-#: of dlm_controld (dlm_daemon.h).
-_SUPPORTED_MEMBERS = 16
-MAX_GFS2_MEMBERS = 128
+from b2ct.shared.rules import san as rules
+from b2ct.shared.rules.finding import repeated
 
 
 def check_luns(report: Report) -> None:
@@ -51,20 +41,11 @@ def check_multipath(report: Report) -> None:
     san = report.site.san
     if san is None:
         return
-    if san.driver is SanDriver.GFS2 and san.multipath.no_path_retry == "queue":
-        report.problem(
-            ("san", "multipath", "no_path_retry"),
-            "a member that loses all paths would keep its GFS2 locks, and block the others",
-            "write a number of checks, 5 s apart, that outlasts a failover of the array",
-            depends_on=[("san", "driver")],
-        )
-    count, *features = (san.multipath.features or "0").split()
-    if int(count) != len(features):
-        report.problem(
-            ("san", "multipath", "features"),
-            f"it begins with {count}, but {len(features)} words follow",
-            f"begin it with {len(features)}",
-        )
+    path = ("san", "multipath")
+    if san.driver is SanDriver.GFS2:
+        findings = rules.endless_queueing(san.multipath.no_path_retry)
+        report.add(path, findings, depends_on=[("san", "driver")])
+    report.add(path, rules.miscounted_features(san.multipath.features))
 
 
 def check_disk_entries(
@@ -74,24 +55,10 @@ def check_disk_entries(
 
     Also check that the setting ``erase``, next to ``path``, names only these disks.
     """
-    name_by_wwid: dict[str, str] = {}
-    for name, lun in luns.items():
-        if lun.wwid in name_by_wwid:
-            report.problem(
-                (*path, name, "wwid"),
-                f"is the same disk as {name_by_wwid[lun.wwid]!r}",
-                "write the WWID of another disk, or remove one",
-                depends_on=[(*path, name_by_wwid[lun.wwid])],
-            )
-        name_by_wwid.setdefault(lun.wwid, name)
-    for name in erase:
-        if name not in luns:
-            report.problem(
-                (*path[:-1], "erase", name),
-                f"unknown disk {name!r}",
-                did_you_mean(name, luns),
-                depends_on=[(*path, name)],
-            )
+    for finding in rules.repeated_disks({name: lun.wwid for name, lun in luns.items()}):
+        report.add(path, [finding], depends_on=[(*path, finding.other)])
+    for finding in rules.unknown_disks(erase, luns):
+        report.add((*path[:-1], "erase"), [finding], depends_on=[(*path, *finding.path)])
 
 
 def check_transport(report: Report) -> None:
@@ -120,7 +87,6 @@ def check_transport(report: Report) -> None:
             depends_on=[("san", "iscsi")],
         )
         return
-    max_paths = len(san.iscsi.portals) * len(san.iscsi.targets)
     luns_with_path: list[tuple[YamlPath, Lun]] = [
         (("san", "luns", name), lun) for name, lun in san.luns.items()
     ]
@@ -130,26 +96,17 @@ def check_transport(report: Report) -> None:
             (("cluster", "sbd", "disks", name), disk) for name, disk in disks.items()
         ]
     for path, lun in luns_with_path:
-        if lun.paths > max_paths:
-            noun = "login" if max_paths == 1 else "logins"
-            report.problem(
-                (*path, "paths"),
-                f"{max_paths} {noun} cannot provide {lun.paths} paths",
-                "name another portal in san.iscsi, or write fewer paths",
-                depends_on=[("san", "iscsi")],
-            )
-    for setting, entries in (("portals", san.iscsi.portals), ("targets", san.iscsi.targets)):
-        for position, entry in enumerate(entries):
-            if entry in entries[:position]:
-                report.problem(
-                    ("san", "iscsi", setting, position), f"{entry!r} is named twice", "remove one"
-                )
+        findings = rules.too_few_logins(
+            lun.paths, san.iscsi.portals, san.iscsi.targets, "san.iscsi"
+        )
+        report.add(path, findings, depends_on=[("san", "iscsi")])
+    report.add(("san", "iscsi", "portals"), rules.wrong_portals(san.iscsi.portals))
+    report.add(("san", "iscsi", "targets"), repeated(san.iscsi.targets))
     initiator = san.iscsi.initiator
     if initiator is not None and "{node}" not in initiator:
         report.problem(
             ("san", "iscsi", "initiator"),
-            "all nodes would have the same name, and the target would close the session of one when"
-            " another one logs in",
+            rules.SHARED_INITIATOR,
             "write {node} in it, which stands for the node's name",
         )
 
@@ -217,7 +174,7 @@ def check_driver(report: Report) -> None:
     if site.cluster is None:
         report.problem(
             ("san", "driver"),
-            "GFS2 needs a cluster, which decides who may write",
+            rules.GFS2_WITHOUT_CLUSTER,
             "add a section cluster with a name, or write driver: lvm",
             depends_on=[("cluster",)],
         )
@@ -232,24 +189,14 @@ def check_driver(report: Report) -> None:
             )
             break
     extra_disk_keys = (key for node in report.site.resolved.values() for key in node.disks)
-    if san.volume_group in {VOLUME_GROUP, *map(volume_group_name, extra_disk_keys)}:
-        report.problem(
-            ("san", "volume_group"),
-            f"{san.volume_group!r} is the volume group of the installed systems",
-            "write another name, such as vg-san",
-        )
+    findings = rules.system_group(san.volume_group, map(volume_group_name, extra_disk_keys))
+    report.add(("san", "volume_group"), findings)
 
 
 def _check_lvm_driver(report: Report, san: San) -> None:
     """Check the volume group's name for the LVM driver, and that no file system is set."""
-    if not _LVM_GROUP_NAME.fullmatch(san.volume_group):
-        report.problem(
-            ("san", "volume_group"),
-            "OpenNebula's LVM drivers look for vg-one-<number of the datastore>",
-            "write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
-            " (docs/core/set-up-the-san.md)",
-            depends_on=[("san", "driver")],
-        )
+    findings = rules.wrong_lvm_group(san.volume_group)
+    report.add(("san", "volume_group"), findings, depends_on=[("san", "driver")])
     if "filesystem" in san.model_fields_set:
         report.problem(
             ("san", "filesystem"),
@@ -263,16 +210,11 @@ def check_member_count(report: Report) -> None:
     """Check the number of GFS2 members against dlm's limit and Red Hat's support limit."""
     site = report.site
     count = len(set(site.cluster_nodes))
-    if site.san is None or site.san.driver is not SanDriver.GFS2 or count <= _SUPPORTED_MEMBERS:
+    if site.san is None or site.san.driver is not SanDriver.GFS2:
         return
     path: YamlPath = ("cluster", "nodes") if site.cluster and site.cluster.nodes else ("cluster",)
     hint = "name fewer hypervisors in cluster.nodes, or write driver: lvm under san"
-    if count > MAX_GFS2_MEMBERS:
-        message = f"{count} members share GFS2, but its lock manager, dlm, takes {MAX_GFS2_MEMBERS}"
-        report.fault(path, message, hint, depends_on=[("san", "driver")])
-    else:
-        message = f"{count} members share GFS2, but Red Hat supports only {_SUPPORTED_MEMBERS}"
-        report.note(path, message, hint, depends_on=[("san", "driver")])
+    report.add(path, rules.too_many_members(count, hint), depends_on=[("san", "driver")])
 
 
 def check_journals(report: Report) -> None:
@@ -280,23 +222,20 @@ def check_journals(report: Report) -> None:
     site = report.site
     if site.san is None or site.san.driver is not SanDriver.GFS2:
         return
-    size = site.san.filesystem.journal_size
-    if not _MIN_JOURNAL_BYTES <= size <= _MAX_JOURNAL_BYTES:
-        report.problem(
-            ("san", "filesystem", "journal_size"),
-            f"gfs2_jadd, which adds journals for new members, cannot create one of"
-            f" {format_size(size)}",
-            "write 32MiB to 1GiB; 128MiB is usual",
-        )
-    count = len(site.cluster_nodes)
-    if site.journals < count:
-        noun = "journal" if site.journals == 1 else "journals"
-        report.problem(
-            ("san", "filesystem", "journals"),
-            f"{site.journals} {noun} for {count} members: a node without one cannot mount",
-            f"write at least {count}; {count + 1} leave room for one more node",
-            depends_on=[("cluster",), ("nodes",)],
-        )
+    report.add(
+        ("san", "filesystem", "journal_size"),
+        rules.wrong_journal_size(site.san.filesystem.journal_size, format_limit=_with_unit),
+    )
+    report.add(
+        ("san", "filesystem", "journals"),
+        rules.too_few_journals(site.journals, len(site.cluster_nodes)),
+        depends_on=[("cluster",), ("nodes",)],
+    )
+
+
+def _with_unit(size: int) -> str:
+    """Return a size as site.yml has it."""
+    return format_size(size).replace(" ", "")
 
 
 def check_mount_point(report: Report) -> None:

@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from b2ct.check.clusters.san import check_disk_entries
 from b2ct.check.nodes.fencing import fence_device_path
 from b2ct.check.report import Report, short_list
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import SBD_AGENT, WATCHDOG_PATHS_S, Lun, Sbd
+from b2ct.model import SBD_AGENT, WATCHDOG_PATHS_S
+from b2ct.shared.rules import cluster as rules
 
 _SBD_PATH: YamlPath = ("cluster", "sbd")
 _DISKS_PATH: YamlPath = (*_SBD_PATH, "disks")
-#: Options of the agent that b2ct sets from cluster.sbd.
-_RESERVED_OPTIONS: Final = frozenset(
-    {"devices", "method", "plug", "port", "power_timeout", "sbd_path"}
-)
-#: Allowed numbers of disks. With two, fencing would stop working as soon as one of them is lost.
-_ALLOWED_DISK_COUNTS: Final = (1, 3)
 
 
 def check_agents(report: Report) -> None:
@@ -36,7 +29,7 @@ def check_agents(report: Report) -> None:
             if name in site.ha_nodes:
                 report.problem(
                     (*path, "agent"),
-                    f"{SBD_AGENT} is for members of the cluster, and {name} is in the HA pair",
+                    rules.sbd_in_pair(name),
                     f"give {name} a fence: of its own, with its BMC",
                     depends_on=[("nodes", name), ("ha",)],
                 )
@@ -57,19 +50,15 @@ def _check_sbd_device(report: Report, path: YamlPath, options: list[str], *, alo
     if report.site.sbd is None:
         report.problem(
             (*path, "agent"),
-            f"{SBD_AGENT} needs a disk that all members of the cluster share",
+            rules.SBD_WITHOUT_DISK,
             "describe it under cluster: sbd: {disks: …} (docs/core/set-up-the-san.md)",
             depends_on=[("cluster",)],
         )
-    for option in options:
-        if option in _RESERVED_OPTIONS:
-            report.problem(
-                (*path, "options"), f"b2ct itself sets {option} of {SBD_AGENT}", "remove it"
-            )
+    report.add(path, rules.reserved_sbd_options(options))
     if not alone:
         report.problem(
             path,
-            f"{SBD_AGENT} cannot be combined with another device in one level",
+            rules.SBD_NOT_ALONE,
             "make it a level of its own: no with_previous at it, nor at the entry after it",
         )
 
@@ -92,7 +81,7 @@ def check_members(report: Report) -> None:
     if member_names and len(without_sbd) == len(member_names):
         report.problem(
             _SBD_PATH,
-            "no member uses it for fencing",
+            rules.SBD_UNUSED,
             f"add an entry agent: {SBD_AGENT} under fence of the members, or remove sbd",
             depends_on=depends,
         )
@@ -124,49 +113,15 @@ def check_disks(report: Report) -> None:
     sbd = report.site.sbd
     if sbd is None:
         return
-    _check_disk_count(report, sbd)
+    report.add(_DISKS_PATH, rules.wrong_disk_count(len(sbd.disks), len(report.site.cluster_nodes)))
     check_disk_entries(report, _DISKS_PATH, sbd.disks, sbd.erase)
-    for name, disk in sbd.disks.items():
-        _check_disk_not_in_san(report, (*_DISKS_PATH, name), disk)
-
-
-def _check_disk_count(report: Report, sbd: Sbd) -> None:
-    """Report any number of SBD disks other than one or three, with the reason."""
-    count = len(sbd.disks)
-    if count in _ALLOWED_DISK_COUNTS:
-        return
-    if count == 0 and len(report.site.cluster_nodes) == 2:
-        message = (
-            "without a disk two members cannot decide which one continues: neither has a majority"
-        )
-    elif count == 0:
-        message = "without a disk no member can confirm that another one is off"
-    elif count == 2:
-        message = "with two disks fencing stops working when one of them is lost"
-    else:
-        message = f"SBD uses three disks at most, and there are {count}"
-    report.problem(_DISKS_PATH, message, "name one disk, or three on different arrays")
-
-
-def _check_disk_not_in_san(report: Report, path: YamlPath, disk: Lun) -> None:
-    """Report an SBD disk that has the WWID or the name of a SAN LUN."""
-    site = report.site
-    luns = site.san.luns if site.san is not None else {}
-    for lun_name, lun in luns.items():
-        if lun.wwid == disk.wwid:
-            report.problem(
-                (*path, "wwid"),
-                f"is the disk {lun_name!r} of the section san, which holds data",
-                "give SBD a disk of its own; a few MiB are enough",
-                depends_on=[("san", "luns", lun_name)],
-            )
-    if path[-1] in luns:
-        report.problem(
-            path,
-            "a disk of the san has this name, and both would be /dev/mapper/" + str(path[-1]),
-            "choose another name",
-            depends_on=[("san", "luns", str(path[-1]))],
-        )
+    luns = report.site.san.luns if report.site.san is not None else {}
+    for finding in rules.disks_of_san(
+        {name: disk.wwid for name, disk in sbd.disks.items()},
+        {name: lun.wwid for name, lun in luns.items()},
+        "the section san",
+    ):
+        report.add(_DISKS_PATH, [finding], depends_on=[("san", "luns", finding.other)])
 
 
 def check_multipath(report: Report) -> None:
@@ -194,22 +149,14 @@ def check_timeouts(report: Report) -> None:
     if site.sbd is None:
         return
     timeouts = site.sbd_times
-    if timeouts.msgwait < 2 * timeouts.watchdog:
-        report.problem(
-            (*_SBD_PATH, "msgwait"),
-            f"{timeouts.msgwait} s: a member would count as dead while its watchdog of"
-            f" {timeouts.watchdog} s may still let it write",
-            f"write at least {2 * timeouts.watchdog}, or leave it out",
-            depends_on=[(*_SBD_PATH, "watchdog_timeout"), ("san",)],
-        )
-    elif 5 * timeouts.fence <= 6 * timeouts.msgwait:  # fence must exceed 120 % of msgwait
-        report.problem(
+    depends: list[YamlPath] = [(*_SBD_PATH, "watchdog_timeout"), ("san",)]
+    if early := list(rules.short_msgwait(timeouts.msgwait, timeouts.watchdog, rules.OR_DEFAULT)):
+        report.add((*_SBD_PATH, "msgwait"), early, depends_on=depends)
+    else:
+        report.add(
             (*_SBD_PATH, "fence_timeout"),
-            f"Pacemaker would give up after {timeouts.fence} s, before a poison pill counts "
-            "as delivered"
-            f" ({timeouts.msgwait} s)",
-            f"write at least {6 * timeouts.msgwait // 5 + 1}, or leave it out",
-            depends_on=[(*_SBD_PATH, "msgwait"), (*_SBD_PATH, "watchdog_timeout"), ("san",)],
+            rules.short_fence_timeout(timeouts.fence, timeouts.msgwait, rules.OR_DEFAULT),
+            depends_on=[(*_SBD_PATH, "msgwait"), *depends],
         )
     if site.sbd_has_paths and timeouts.watchdog < WATCHDOG_PATHS_S:
         report.note(

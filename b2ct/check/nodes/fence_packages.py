@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from b2ct.check.nodes.fence_options import known_agents
 from b2ct.model import Family, Release
+from b2ct.shared.rules.fence_options import known_agents
 
 #: From the package indexes of Debian 12 and 13.
 _NOT_IN_DEBIAN_13: Final = "amt_ws aws_vpc_net hetzner_cloud shelly_gen2"

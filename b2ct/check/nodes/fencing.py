@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-import re
-from ipaddress import ip_address
-
-from b2ct.check.nodes.fence_options import check_options, known_agents
 from b2ct.check.nodes.fence_packages import lacks_agent
 from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import BMC_AGENTS, FENCE_AGENTS, FenceDevice, Role, Site
-from b2ct.shared.suggest import nearest
+from b2ct.model import FenceDevice, Role, Site
+from b2ct.shared.rules import fencing as rules
+from b2ct.shared.rules.fence_options import wrong_agent_or_options
 
-_SECRET_OPTION = re.compile(r"pass(?:w(?:or)?d)?(?:_script)?|passphrase|token|.*_password|secret")
 #: Secrets that agents take besides the password; vault_fence_passwords has no place for them.
 _SECOND_SECRETS = frozenset(
     {"api_token", "apikey", "hexadecimal_kg", "secret_key", "snmp_priv_passwd"}
 )
-#: Options that b2ct sets for the agent and for Pacemaker.
-_RESERVED_OPTIONS = frozenset(
-    {"action", "pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "nodename"}
-)
+_NO_SECRETS = "a secret does not belong in site.yml"
 
 
 def check_devices(report: Report) -> None:
@@ -28,7 +21,6 @@ def check_devices(report: Report) -> None:
     for path, fence in _fence_lists(report.site):
         for position, device in enumerate(fence):
             _check_device(report, (*path, position), device)
-            check_options(report, (*path, position), device)
 
 
 def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
@@ -37,35 +29,15 @@ def _check_device(report: Report, path: YamlPath, device: FenceDevice) -> None:
     A BMC agent also needs ``ip``. ``with_previous`` joins a device to the previous one's fencing
     level, so the first device cannot have it.
     """
-    agent = device.agent
-    is_known = agent in FENCE_AGENTS or agent in known_agents()
-    suggestion = None if is_known else nearest(agent, FENCE_AGENTS, likeness=0.88)
-    if suggestion is not None:
-        report.problem(
-            (*path, "agent"), f"unknown fence agent {agent!r}", f"did you mean {suggestion!r}?"
-        )
+    report.add(path, wrong_agent_or_options(device.agent, device.options))
     for name in device.options:
         option_path = (*path, "options", name)
-        if _SECRET_OPTION.fullmatch(name):
-            report.problem(
-                option_path,
-                "a secret does not belong in site.yml",
-                "put it into vault.yml as vault_fence_passwords: {NODE: …} and remove it here",
-            )
+        if rules.is_password_option(name):
+            hint = "put it into vault.yml as vault_fence_passwords: {NODE: …} and remove it here"
+            report.problem(option_path, _NO_SECRETS, hint)
         elif name in _SECOND_SECRETS:
-            report.problem(
-                option_path,
-                "a secret does not belong in site.yml",
-                "set fence_nodes or cluster_fencing, with this option, in encrypted group_vars",
-            )
-        elif not str(device.options[name]).isprintable():
-            report.problem(option_path, "has a line break or a control character", "remove it")
-        elif name in _RESERVED_OPTIONS:
-            report.problem(option_path, f"b2ct itself sets {name}", "remove it")
-    if agent in BMC_AGENTS and "ip" not in device.options:
-        report.problem(
-            (*path, "options"), f"{agent} needs the address of the BMC", "add ip: ADDRESS"
-        )
+            hint = "set fence_nodes or cluster_fencing, with this option, in encrypted group_vars"
+            report.problem(option_path, _NO_SECRETS, hint)
     if device.with_previous and path[-1] == 0:
         report.problem(
             (*path, "with_previous"),
@@ -104,26 +76,9 @@ def check_bmc_addresses(report: Report) -> None:
             node_by_address |= dict.fromkeys(link.fixed, node.name)
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
-            address = normalize_address(device.options.get("ip", ""))
-            if device.agent not in BMC_AGENTS or not address:
-                continue
-            path = (*fence_device_path(site, name, position), "options")
-            if address in node_by_address:
-                report.problem(
-                    path,
-                    f"{address} is an address of {node_by_address[address]} itself, which does"
-                    " not answer when it must be switched off",
-                    "write the address of its BMC",
-                    depends_on=[("nodes", node_by_address[address])],
-                )
-
-
-def normalize_address(address: str) -> str:
-    """Return the standard spelling of an address or host name."""
-    try:
-        return str(ip_address(address))
-    except ValueError:
-        return address.lower()
+            for finding in rules.bmc_at_node_address(device, node_by_address):
+                path = fence_device_path(site, name, position)
+                report.add(path, [finding], depends_on=[("nodes", finding.other)])
 
 
 def _fence_lists(site: Site) -> list[tuple[YamlPath, tuple[FenceDevice, ...]]]:

@@ -14,6 +14,7 @@ from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import HaEngine, ResolvedNode, SanDriver, Site
 from b2ct.model.ports import COROSYNC_PORT, DLM_PORT
 from b2ct.model.service import Ports
+from b2ct.shared.rules.cluster import TOKEN
 
 
 def cluster_members(site: Site) -> tuple[str, ...]:
@@ -49,7 +50,7 @@ def _cluster_of(site: Site, node: ResolvedNode) -> _CorosyncCluster | None:
     # Corosync tells Pacemaker of a lost node after 2.2 times the token timeout, and Pacemaker then
     # delays fencing the active node. deadtime is the sum of both.
     detection_s = max(ha_pair.section.deadtime - FENCE_DELAY_S, 2)
-    token_ms = detection_s * 1000 * 10 // 22
+    token_ms = max(detection_s * 1000 * 10 // 22, TOKEN.least)
     name = f"{site.site.name[:12].rstrip('-')}-ha"
     return _CorosyncCluster(name, members, ha_pair.links, token_ms, locks=False, priority=True)
 

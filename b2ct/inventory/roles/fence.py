@@ -7,6 +7,7 @@ from typing import Any
 
 from b2ct.model import BMC_AGENTS, ResolvedNode, Role, Site
 from b2ct.model.service import Secret
+from b2ct.shared.rules.fencing import needs_password
 
 _PASSWORDS_VARIABLE = "vault_fence_passwords"
 
@@ -23,17 +24,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def fence_passwords(nodes: Iterable[ResolvedNode]) -> Secret:
-    """Return the secret with the passwords of the fencing devices of these nodes.
-
-    A BMC with a user name needs a password, unless it has an identity file or a password script.
-    """
+    """Return the secret with the passwords of the fencing devices of these nodes."""
     nodes_needing_password = [
-        node.name
-        for node in nodes
-        for device in node.fence
-        if device.agent in BMC_AGENTS
-        and "username" in device.options
-        and not {"identity_file", "password_script"} & set(device.options)
+        node.name for node in nodes for device in node.fence if needs_password(device)
     ]
     return Secret(
         _PASSWORDS_VARIABLE, optional=True, keys=tuple(dict.fromkeys(nodes_needing_password))

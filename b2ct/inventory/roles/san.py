@@ -7,8 +7,8 @@ from typing import Any, Final
 from b2ct.derived.once import cache_per_site
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, SanDriver, Site
-from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
 from b2ct.model.service import Secret
+from b2ct.shared.rules.cluster import QDEVICE_SYNC_S
 
 #: Seconds that dlm_stonith gives a fence device; replaces stonith-timeout if dlm asks first.
 _DLM_FENCE_S: Final = 300

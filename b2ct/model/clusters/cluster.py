@@ -9,29 +9,22 @@ from pydantic import Field
 
 from b2ct.model.clusters.san import Consents, Lun
 from b2ct.model.marks import MILLISECONDS, SECONDS
-from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName, matching
+from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName, matching, within
+from b2ct.shared.rules import cluster as rules
 
-#: GFS2's lock table is ``<cluster>:<file system>``; older tools cut the name at 16 bytes, including
-#: the NUL.
-CLUSTER_NAME_MAX: Final = 15
-#: Maximum number of links in knet.
-LINKS_MAX: Final = 8
-#: The fence agent that writes poison pills to the SBD disks.
-SBD_AGENT: Final = "fence_sbd"
+CLUSTER_NAME_MAX: Final = rules.NAME_MAX
+SBD_AGENT: Final = rules.SBD_AGENT
 #: The default watchdog timeout in seconds for a single path, and for multipath, where a failed path
 #: must be noticed before the watchdog fires. iSCSI checks every 5 s, waits 5 s for the answer, and
 #: 15 s for a new session.
 _WATCHDOG_S: Final = 15
 WATCHDOG_PATHS_S: Final = 30
-#: Seconds for which Corosync waits for an arbitrator's vote: sync_timeout in corosync-qdevice(8).
-#: SBD distrusts the quorum if its watchdog timeout is shorter.
-QDEVICE_SYNC_S: Final = 30
 #: The default watchdog timeout with an arbitrator, including the margin that crmsh uses.
-_WATCHDOG_QDEVICE_S: Final = QDEVICE_SYNC_S + 5
+_WATCHDOG_QDEVICE_S: Final = rules.QDEVICE_SYNC_S + 5
 #: The minimum default for Pacemaker's fencing timeout, in seconds.
 FENCE_TIMEOUT_S: Final = 120
 
-_Seconds = Annotated[int, Field(ge=5, le=600), NOT_A_BOOLEAN, SECONDS]
+_Seconds = Annotated[int, within(rules.SBD_SECONDS), NOT_A_BOOLEAN, SECONDS]
 
 
 class Sbd(Model):
@@ -40,17 +33,10 @@ class Sbd(Model):
     disks: dict[SectionName, Lun] = Field(
         description="One or three dedicated disks, of a few MiB each"
     )
-    watchdog: Annotated[
-        str,
-        matching(
-            r"^/dev/[A-Za-z0-9/_.-]{0,30}watchdog[A-Za-z0-9_.-]{0,20}$",
-            "the device of a watchdog, such as /dev/watchdog",
-        ),
-    ] = Field("/dev/watchdog", description="Watchdog that resets a member if SBD hangs")
-    watchdog_module: (
-        Annotated[str, matching(r"^[a-z][A-Za-z0-9_]{0,55}$", "a module such as ipmi_watchdog")]
-        | None
-    ) = Field(
+    watchdog: Annotated[str, matching(*rules.WATCHDOG)] = Field(
+        "/dev/watchdog", description="Watchdog that resets a member if SBD hangs"
+    )
+    watchdog_module: Annotated[str, matching(*rules.WATCHDOG_MODULE)] | None = Field(
         None,
         description="Watchdog kernel module; default: autodetected, else softdog",
     )
@@ -64,10 +50,12 @@ class Sbd(Model):
         description="Seconds until a poison pill counts as delivered; default: twice"
         " watchdog_timeout",
     )
-    fence_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN, SECONDS] | None = Field(
-        None,
-        description="Seconds for Pacemaker's stonith-timeout, over 1.2 times msgwait; default:"
-        " 120, or 1.5 times msgwait if greater",
+    fence_timeout: Annotated[int, within(rules.FENCE_TIMEOUT), NOT_A_BOOLEAN, SECONDS] | None = (
+        Field(
+            None,
+            description="Seconds for Pacemaker's stonith-timeout, over 1.2 times msgwait; default:"
+            " 120, or 1.5 times msgwait if greater",
+        )
     )
     erase: Consents = Field(
         default_factory=dict,
@@ -103,21 +91,16 @@ def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimeouts
 class Cluster(Model):
     """Corosync and Pacemaker on the hypervisors, with fencing."""
 
-    name: Annotated[
-        str,
-        matching(
-            r"^[a-z][a-z0-9-]{0,14}$",
-            f"lowercase letters, digits and -, {CLUSTER_NAME_MAX} characters at most,"
-            " a letter first",
-        ),
-    ] = Field(description="Cluster name; permanent, because each GFS2 file system stores it")
+    name: Annotated[str, matching(*rules.NAME)] = Field(
+        description="Cluster name; permanent, because each GFS2 file system stores it"
+    )
     nodes: tuple[HostName, ...] = Field((), description="Cluster members; default: all hypervisors")
     links: tuple[SectionName, ...] = Field(
         (),
-        max_length=LINKS_MAX,
+        max_length=rules.LINKS_MAX,
         description="Corosync networks, the preferred one first; default: the service network",
     )
-    token: Annotated[int, Field(ge=1000, le=300000), NOT_A_BOOLEAN, MILLISECONDS] = Field(
+    token: Annotated[int, within(rules.TOKEN), NOT_A_BOOLEAN, MILLISECONDS] = Field(
         10000, description="Milliseconds without a response before a member counts as lost"
     )
     sbd: Sbd | None = Field(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated, Final
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
 from b2ct.model.marks import BITS, PER_SECOND, SECONDS
 from b2ct.model.nodes.storage import FileSystem
@@ -19,7 +19,9 @@ from b2ct.model.types import (
     VolumeName,
     matching,
     size_between,
+    within,
 )
+from b2ct.shared.rules import ha as rules
 
 
 class HaEngine(StrEnum):
@@ -37,23 +39,15 @@ class HaService(StrEnum):
     OPENNEBULA = "opennebula"
 
 
-UnitName = Annotated[
-    str,
-    matching(
-        r"^[A-Za-z0-9][A-Za-z0-9_.@-]*\.(service|socket|timer)$",
-        "the full name of a systemd unit, such as portal.service",
-        128,
-    ),
-]
-Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
-_SocketBuffer = Annotated[int, size_between(32 << 10, 10 << 20)]
-#: The settings of ``Ha`` that are passed to DRBD under the same names. None affects data safety.
-DRBD_TUNING: Final = frozenset(
-    {
-        *("c_min_rate", "c_fill_target", "c_plan_ahead", "al_extents"),
-        *("max_buffers", "max_epoch_size", "sndbuf_size", "rcvbuf_size"),
-    }
-)
+def _tuning_size(name: str) -> BeforeValidator:
+    """Return the validator for a size among DRBD's options."""
+    return size_between(rules.DRBD_TUNING[name].least, rules.DRBD_TUNING[name].most)
+
+
+UnitName = Annotated[str, matching(*rules.UNIT, 128)]
+Seconds = Annotated[int, within(rules.SECONDS), NOT_A_BOOLEAN, SECONDS]
+#: The settings of ``Ha`` that are passed to DRBD under the same names.
+DRBD_TUNING: Final = frozenset(rules.DRBD_TUNING)
 
 
 class HaVolume(Model):
@@ -100,31 +94,33 @@ class Ha(Model):
     resync_rate: Annotated[Size, PER_SECOND, BITS] = Field(
         100 << 20, description="Bytes per second for resyncing a node that was offline"
     )
-    c_min_rate: Annotated[int, size_between(1 << 10, 4 << 30), PER_SECOND, BITS] | None = Field(
+    c_min_rate: Annotated[int, _tuning_size("c_min_rate"), PER_SECOND, BITS] | None = Field(
         None, description="DRBD's c-min-rate: bytes a second that a resync keeps under load"
     )
-    c_fill_target: Annotated[int, size_between(1 << 10, 512 << 20)] | None = Field(
+    c_fill_target: Annotated[int, _tuning_size("c_fill_target")] | None = Field(
         None, description="DRBD's c-fill-target: resync data in flight, such as 1MiB"
     )
-    c_plan_ahead: Annotated[int, Field(ge=0, le=300), NOT_A_BOOLEAN] | None = Field(
+    c_plan_ahead: (
+        Annotated[int, within(rules.DRBD_TUNING["c_plan_ahead"]), NOT_A_BOOLEAN] | None
+    ) = Field(
         None, description="DRBD's c-plan-ahead in tenths of a second; 0 fixes the resync rate"
     )
-    al_extents: Annotated[int, Field(ge=67, le=6433), NOT_A_BOOLEAN] | None = Field(
-        None, description="DRBD's al-extents: 4 MiB areas that are resynced after a crash"
+    al_extents: Annotated[int, within(rules.DRBD_TUNING["al_extents"]), NOT_A_BOOLEAN] | None = (
+        Field(None, description="DRBD's al-extents: 4 MiB areas that are resynced after a crash")
     )
-    max_buffers: Annotated[int, Field(ge=32, le=131072), NOT_A_BOOLEAN] | None = Field(
-        None, description="DRBD's max-buffers: 4 KiB pages for received data"
+    max_buffers: Annotated[int, within(rules.DRBD_TUNING["max_buffers"]), NOT_A_BOOLEAN] | None = (
+        Field(None, description="DRBD's max-buffers: 4 KiB pages for received data")
     )
-    max_epoch_size: Annotated[int, Field(ge=1, le=20000), NOT_A_BOOLEAN] | None = Field(
-        None, description="DRBD's max-epoch-size: write requests between two barriers"
-    )
-    sndbuf_size: _SocketBuffer | None = Field(
+    max_epoch_size: (
+        Annotated[int, within(rules.DRBD_TUNING["max_epoch_size"]), NOT_A_BOOLEAN] | None
+    ) = Field(None, description="DRBD's max-epoch-size: write requests between two barriers")
+    sndbuf_size: Annotated[int, _tuning_size("sndbuf_size")] | None = Field(
         None, description="DRBD's sndbuf-size: the TCP send buffer, to 10MiB; automatic if absent"
     )
-    rcvbuf_size: _SocketBuffer | None = Field(
+    rcvbuf_size: Annotated[int, _tuning_size("rcvbuf_size")] | None = Field(
         None,
         description="DRBD's rcvbuf-size: the TCP receive buffer, to 10MiB; automatic if absent",
     )
-    verify_day: Annotated[
-        str, matching(r"^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)$", "a day of the week such as Sun")
-    ] = Field("Sun", description="Night on which DRBD compares both copies block by block")
+    verify_day: Annotated[str, matching(*rules.WEEKDAY)] = Field(
+        "Sun", description="Night on which DRBD compares both copies block by block"
+    )

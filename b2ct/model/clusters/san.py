@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from enum import StrEnum
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
@@ -20,55 +19,17 @@ from b2ct.model.types import (
     matching,
     schema_pattern,
     section,
+    within,
 )
-
-#: The forms of a WWID: SCSI NAA names as multipath writes them (type 3, then the number), NVMe
-#: names, and virtio serials.
-_WWID = re.compile(
-    r"3[0-9a-f]{16}(?:[0-9a-f]{16})?"
-    r"|2[0-9a-f]{16}"
-    r"|eui\.[0-9a-f]{16}(?:[0-9a-f]{16})?"
-    r"|uuid\.[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-    r"|virtio-[A-Za-z0-9_.-]{1,20}"
-)
-_PASTED_WWN: Final = re.compile(r"(?:wwn-|scsi-)?(?:0x|naa\.)([0-9a-fA-F]{16}(?:[0-9a-fA-F]{16})?)")
-_WWID_HINT: Final = "as 'multipath -ll' or /usr/lib/udev/scsi_id -g -u DEVICE prints it"
-
-
-def _validate_wwid(value: str) -> str:
-    """Validate a LUN's WWID; for common mistakes, the error says what to write instead."""
-    if _WWID.fullmatch(value):
-        return value
-    pasted = _PASTED_WWN.fullmatch(value)
-    if pasted:
-        raise ValueError(f"{value!r} is not a WWID; write '3{pasted[1].lower()}'")
-    if value != value.lower() and _WWID.fullmatch(value.lower()):
-        raise ValueError(f"{value!r} has capital letters; write {value.lower()!r}")
-    if value.startswith("/dev/") or re.fullmatch(r"(sd|vd|nvme|dm-|mpath)\w*", value):
-        raise ValueError(f"{value!r} changes between boots; write the WWID, {_WWID_HINT}")
-    raise ValueError(
-        f"{value!r} is not a WWID; write it {_WWID_HINT}: 17 or 33 digits, or eui.…, uuid.…"
-        " or virtio-…"
-    )
-
+from b2ct.shared.rules import san as rules
 
 Wwid = Annotated[
     str,
-    AfterValidator(_validate_wwid),
+    AfterValidator(rules.validate_wwid),
     schema_pattern(r"^[A-Za-z0-9._-]{8,60}$", "a WWID"),
 ]
-_IqnText = matching(
-    r"^(iqn\.[0-9]{4}-[0-9]{2}\.[a-z0-9.:{}_-]+|eui\.[0-9A-Fa-f]{16}|naa\.[0-9A-Fa-f]{16,32})$",
-    "a name such as iqn.2003-01.org.example:disk1, in lower-case letters",
-)
-Iqn = Annotated[str, _IqnText]
-_Portal = Annotated[
-    str,
-    matching(
-        r"^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?$",
-        "an address such as 10.40.0.1, 10.40.0.1:3260 or [2001:db8::1]",
-    ),
-]
+Iqn = Annotated[str, matching(*rules.IQN)]
+_Portal = Annotated[str, matching(*rules.PORTAL)]
 
 
 def _validate_erase_consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
@@ -89,12 +50,7 @@ def _validate_erase_consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
 
 #: By disk name, a description of the content that the admin consents to erase.
 Consents = Annotated[
-    dict[
-        SectionName,
-        Annotated[
-            str, matching(r"^[A-Za-z0-9_.: +-]{1,400}$", "what the refusal says, such as 'ext4 …'")
-        ],
-    ],
+    dict[SectionName, Annotated[str, matching(*rules.CONSENT)]],
     BeforeValidator(_validate_erase_consents),
 ]
 
@@ -126,7 +82,7 @@ class Iscsi(Model):
         description="Initiator name, where {node} is the node's name; default: the name generated"
         " at installation",
     )
-    chap_user: Annotated[str, matching(r"^[!-~]{1,64}$", "a name without blanks")] | None = Field(
+    chap_user: Annotated[str, matching(*rules.CHAP_USER)] | None = Field(
         None, description="CHAP user; the password is vault_san_chap_password"
     )
 
@@ -135,13 +91,13 @@ class Lun(Model):
     """A SAN LUN."""
 
     wwid: Wwid = Field(description="World-wide identifier (WWID), such as 3600…")
-    paths: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] = Field(
+    paths: Annotated[int, within(rules.PATHS), NOT_A_BOOLEAN] = Field(
         2, description="Minimum number of paths from each node to the LUN"
     )
 
 
-_Positive = Annotated[int, Field(ge=1, le=1_000_000), NOT_A_BOOLEAN]
-_Seconds = Annotated[int, Field(ge=1, le=2**31 - 1), NOT_A_BOOLEAN, SECONDS]
+_Positive = Annotated[int, within(rules.COUNT), NOT_A_BOOLEAN]
+_Seconds = Annotated[int, within(rules.SECONDS), NOT_A_BOOLEAN, SECONDS]
 
 
 def _number_or(*keywords: str) -> BeforeValidator:
@@ -161,13 +117,15 @@ def _number_or(*keywords: str) -> BeforeValidator:
     return BeforeValidator(validate)
 
 
-_Retries = Annotated[_Positive | Literal["fail", "queue"], _number_or("fail", "queue")]
+_Retries = Annotated[_Positive | Literal["fail", "queue"], _number_or(*rules.RETRIES.keywords)]
 _Failback = Annotated[
     _Seconds | Literal["immediate", "manual", "followover"],
-    _number_or("immediate", "manual", "followover"),
+    _number_or(*rules.FAILBACK.keywords),
 ]
-_SecondsOrOff = Annotated[_Seconds | Literal["off"], _number_or("off")]
-_SecondsOrInfinity = Annotated[_Seconds | Literal["infinity"], _number_or("infinity")]
+_SecondsOrOff = Annotated[_Seconds | Literal["off"], _number_or(*rules.SECONDS_OR_OFF.keywords)]
+_SecondsOrInfinity = Annotated[
+    _Seconds | Literal["infinity"], _number_or(*rules.SECONDS_OR_INFINITY.keywords)
+]
 
 
 class Multipath(Model):
@@ -178,37 +136,27 @@ class Multipath(Model):
         description="Checks, 5 s apart, until I/O to a LUN without paths fails; 12 if absent."
         " GFS2 refuses queue",
     )
-    path_selector: (
-        Literal["round-robin 0", "queue-length 0", "service-time 0", "historical-service-time 0"]
-        | None
-    ) = Field(None, description="How I/O is spread over the paths of a group")
-    path_grouping_policy: (
-        Literal["failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name"]
-        | None
-    ) = Field(None, description="How paths are grouped")
-    prio: (
-        Literal["const", "sysfs", "alua", "ana", "emc", "ontap", "rdac", "hp_sw", "hds"] | None
-    ) = Field(None, description="Source of path priorities; sets detect_prio to false")
-    prio_args: Literal["exclusive_pref_bit"] | None = Field(None, description="For alua and sysfs")
+    path_selector: rules.PathSelector | None = Field(
+        None, description="How I/O is spread over the paths of a group"
+    )
+    path_grouping_policy: rules.PathGroupingPolicy | None = Field(
+        None, description="How paths are grouped"
+    )
+    prio: rules.Prio | None = Field(
+        None, description="Source of path priorities; sets detect_prio to false"
+    )
+    prio_args: rules.PrioArgs | None = Field(None, description="For alua and sysfs")
     failback: _Failback | None = Field(
         None, description="When I/O returns to the best group; a number is a delay in seconds"
     )
-    features: (
-        Annotated[
-            str,
-            matching(
-                r"^[0-8]( [a-z0-9_]+){0,8}$", "a count and words, such as 2 pg_init_retries 50"
-            ),
-        ]
-        | None
-    ) = Field(None, description="Features of the device mapper; no_path_retry outranks them")
-    rr_weight: Literal["priorities", "uniform"] | None = Field(None, description="For round-robin")
+    features: Annotated[str, matching(*rules.FEATURES)] | None = Field(
+        None, description="Features of the device mapper; no_path_retry outranks them"
+    )
+    rr_weight: rules.RrWeight | None = Field(None, description="For round-robin")
     rr_min_io_rq: _Positive | None = Field(None, description="Requests per path, for round-robin")
     max_sectors_kb: _Positive | None = Field(None, description="Largest request in KiB")
-    path_checker: Literal["tur", "directio", "emc_clariion", "hp_sw", "rdac", "none"] | None = (
-        Field(
-            None, description="How paths are tested; sets detect_checker to false. For all arrays"
-        )
+    path_checker: rules.PathChecker | None = Field(
+        None, description="How paths are tested; sets detect_checker to false. For all arrays"
     )
     detect_prio: bool | None = Field(None, description="Prefer ALUA to prio. For all arrays")
     detect_checker: bool | None = Field(
@@ -230,13 +178,10 @@ class Multipath(Model):
 class SanFileSystem(Model):
     """The GFS2 file system on the volume group."""
 
-    name: Annotated[
-        str,
-        matching(
-            r"^[A-Za-z0-9][A-Za-z0-9_]{0,15}$", "letters, digits and _, 16 characters at most"
-        ),
-    ] = Field("one", description="Name of the logical volume and of the file system")
-    journals: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
+    name: Annotated[str, matching(*rules.FILE_SYSTEM_NAME)] = Field(
+        "one", description="Name of the logical volume and of the file system"
+    )
+    journals: Annotated[int, within(rules.JOURNALS), NOT_A_BOOLEAN] | None = Field(
         None, description="Number of journals, at least one per member; default: members plus one"
     )
     journal_size: Size = Field(128 << 20, description="Size of each journal")
@@ -258,10 +203,9 @@ class San(Model):
     multipath: Multipath = section(
         Multipath, "Multipath settings for the disks; they outrank multipath's table of arrays"
     )
-    volume_group: Annotated[
-        str,
-        matching(r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}$", "a name such as vg-san"),
-    ] = Field("vg-san", description="Volume group on the LUNs; vg-one-<datastore id> for lvm")
+    volume_group: Annotated[str, matching(*rules.VOLUME_GROUP)] = Field(
+        "vg-san", description="Volume group on the LUNs; vg-one-<datastore id> for lvm"
+    )
     driver: SanDriver = Field(
         SanDriver.GFS2,
         description="gfs2: one cluster file system (EL 8 and 9, Debian); lvm: one logical volume"

@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
-from b2ct.model.nodes.fencing import BMC_AGENTS, NODE_PLACEHOLDER, ResolvedFenceDevice
 from b2ct.model.types import Model, matching, schema_pattern
+from b2ct.shared.rules.fencing import BMC_AGENTS, NODE_PLACEHOLDER, ResolvedFenceDevice
 
 _URL_PATTERN: Final = re.compile(
     r"https://(?:(?:[A-Za-z0-9.-]|\{node\})+|\[[0-9A-Fa-f:.]+\])(?::[1-9][0-9]{0,4})?"

@@ -1,9 +1,9 @@
 ---
+- name: Check the settings
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Load the variables of this system
   ansible.builtin.include_tasks: facts.yml
-
-- name: Check the settings
-  ansible.builtin.include_tasks: validate.yml
 
 - name: Compare the settings with what is deployed
   ansible.builtin.include_tasks: protect.yml

@@ -1,13 +1,11 @@
 ---
-- name: Require exactly two nodes
-  ansible.builtin.assert:
-    that:
-      - drbd_nodes | length == 2
-      - __drbd_here.name is defined
-    quiet: true
-    fail_msg: >-
-      Volumes are replicated between exactly two nodes; drbd_nodes has {{ drbd_nodes | length }}
-      ({{ drbd_nodes | map(attribute='host') | join(', ') }}), this is {{ inventory_hostname }}
+- name: Check the variables
+  b2ct.cloud.check_variables:
+    role: drbd
+  tags: [variables]
+
+- name: Load the variables of this system
+  ansible.builtin.include_tasks: facts.yml
 
 - name: Refuse a node whose host name differs
   ansible.builtin.assert:

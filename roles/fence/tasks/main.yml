@@ -1,4 +1,9 @@
 ---
+- name: Check the variables
+  b2ct.cloud.check_variables:
+    role: fence
+  tags: [variables]
+
 - name: Install the fence agents
   ansible.builtin.import_tasks: agents.yml
 

@@ -1,6 +1,6 @@
 ---
 - name: Check the settings
-  ansible.builtin.include_tasks: validate.yml
+  ansible.builtin.import_tasks: validate.yml
 
 - name: Compare the settings with what is deployed
   ansible.builtin.include_tasks: protect.yml

@@ -3,6 +3,12 @@
   ansible.builtin.fail:
     msg: "{{ query('b2ct.cloud.retired_variables') }}"
   when: query('b2ct.cloud.retired_variables') | length > 0
+  tags: [variables]
+
+- name: Check the variables
+  b2ct.cloud.check_variables:
+    role: pair_heartbeat
+  tags: [variables]
 
 - name: Gather the needed facts
   ansible.builtin.setup:
@@ -14,20 +20,6 @@
     that: ansible_facts['os_family'] == 'Debian'
     quiet: true
     fail_msg: "Heartbeat is not packaged for {{ ansible_facts['distribution'] }}; use pacemaker (site.yml, ha: engine; or the role pair_pacemaker)"
-
-- name: Require exactly two nodes
-  ansible.builtin.assert:
-    that:
-      - pair_heartbeat_nodes | length == 2
-      - __pair_heartbeat_here.name is defined
-      - pair_heartbeat_links | length > 0
-      - pair_heartbeat_volumes | length > 0
-      - pair_heartbeat_address is match('^[0-9.]+/[0-9]+$')
-    quiet: true
-    fail_msg: >-
-      An HA pair needs two nodes, a link, a replicated volume and a VIP; pair_heartbeat_nodes has
-      {{ pair_heartbeat_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}.
-      Also check pair_heartbeat_links, pair_heartbeat_volumes and pair_heartbeat_address
 
 - name: List the network interfaces
   ansible.builtin.find:

@@ -1,4 +1,9 @@
 ---
+- name: Check the variables
+  b2ct.cloud.check_variables:
+    role: qdevice
+  tags: [variables]
+
 # The package would install Corosync, and start it with the distribution's configuration.
 - name: Check that Corosync runs with a quorum device
   ansible.builtin.command:

@@ -21,7 +21,12 @@ ROOT = Path(__file__).resolve().parents[3]
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir())
 HOW_TO = section("guides/use-plain-ansible.md", "Use a plain inventory")
 _BLOCKS = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)
-COPY, INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = _BLOCKS
+COPY, INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC, CHECK_VARIABLES = _BLOCKS
+#: Starts the Ansible program named by its first argument, as if b2ct were not installed.
+WITHOUT_B2CT = (
+    "import sys, importlib; sys.modules.update(b2ct=None, iso_builder=None, pydantic=None);"
+    " importlib.import_module(f'ansible.cli.{sys.argv[1]}').main(sys.argv[1:])"
+)
 
 
 @functools.cache

@@ -67,13 +67,17 @@ STANDALONE_ROLES = sorted(set(ROLES) - set(ERROR_WITHOUT_VARIABLES) - {"cvmfs_cl
 def run_role(workstation: Workstation, role: str, variables: dict) -> tuple[int, str]:
     """Run one role on control1 with the given variables; return the exit code and the output.
 
-    Every ``vault_*`` variable that they refer to gets a dummy value.
+    Every ``vault_*`` variable that they refer to gets a dummy value. The examples' other members
+    are only in the inventory, and control1 stands in for the first one of the SAN.
     """
     secrets = dict.fromkeys(re.findall(r"vault_\w+", str(variables)), "A" * 40)
     inventory = {"control": {"hosts": {"control1": {"ansible_host": "10.89.0.41", **secrets}}}}
+    inventory["others"] = {"hosts": {"control2": {}, "node2": {}}}
+    if "san_members" in variables:
+        variables = variables | {"san_members": ["control1", "node2"]}
     playbook = [
         {
-            "hosts": "all",
+            "hosts": "control",
             "become": True,
             "gather_subset": ["min"],
             "vars": variables,
