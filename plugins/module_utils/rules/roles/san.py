@@ -172,7 +172,9 @@ def _check_iscsi(check: Check) -> None:
 def _has_own_initiator(check: Check) -> bool:
     """Return whether no other member has this host's initiator name, and that has no {node}."""
     initiator = check["san_initiator"]
-    for member in set(check["san_members"]) - {None, check.host.name}:
+    others = [name for name in check["san_members"] if name not in (None, check.host.name)]
+    # site.yml gives each node its own, and one comparison finds an override for all of them.
+    for member in others[:1] if check.host.has_site_file else others:
         with suppress(LookupError):  # that member's own check reports it
             if check.host.variable("san_initiator", member) == initiator:
                 return False
