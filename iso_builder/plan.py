@@ -27,8 +27,9 @@ class BootEntry:
 class MediaPlan:
     """The description of a boot medium: volume label, boot menu and added files.
 
-    The first entry is the default one, started after ``timeout_s`` seconds. The builder
-    adds a rescue entry (where the installer has one) and "boot from the local disk".
+    The first entry is the default one, started after ``timeout_s`` seconds; with None, the
+    menu waits for a choice. The builder adds a rescue entry (where the installer has one) and
+    "boot from the local disk".
     ``files`` maps absolute POSIX paths on the medium to their content. ``serial`` is a
     kernel console such as ``ttyS0,115200n8``; None leaves the first console alone.
     """
@@ -37,5 +38,5 @@ class MediaPlan:
     title: str
     entries: tuple[BootEntry, ...]
     files: Mapping[str, bytes] = field(default_factory=dict)
-    timeout_s: int = 10
+    timeout_s: int | None = 10
     serial: str | None = None

@@ -84,7 +84,7 @@ def plan_problems(plan: MediaPlan, existing: Container[str] = ()) -> list[str]:
         problems.append(f"the title {plan.title!r} {problem}")
     if not plan.entries:
         problems.append("it has no boot entry")
-    if not 0 <= plan.timeout_s <= _MAX_TIMEOUT_S:
+    if plan.timeout_s is not None and not 0 <= plan.timeout_s <= _MAX_TIMEOUT_S:
         problems.append(f"the time-out of {plan.timeout_s} s is not within 0 to 3600 s")
     if plan.serial is not None and not _VALID_SERIAL_CONSOLE.fullmatch(plan.serial):
         problems.append(f"{plan.serial!r} is not a serial console such as ttyS0,115200n8")

@@ -7,7 +7,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from iso_builder.bootconfig.model import LOCAL_TITLE, OWN, MenuEntry, printable_title, serial_port
+from iso_builder.bootconfig.model import (
+    LOCAL_TITLE,
+    OWN,
+    MenuEntry,
+    printable_title,
+    serial_port,
+    syslinux_timeout,
+)
 from iso_builder.clock import media_time
 from iso_builder.copying import write_all
 from iso_builder.errors import MediaError
@@ -101,8 +108,7 @@ def menu_text(
     lines += [
         "default menu.c32",
         "prompt 0",
-        # In tenths of seconds; 0 would wait for ever.
-        f"timeout {max(plan.timeout_s * 10, 1)}",
+        syslinux_timeout(plan),
         f"menu title {printable_title(plan.title)}",
     ]
     bootable = [entry for entry in entries if entry.kernel and entry.initrds]

@@ -16,7 +16,7 @@ from b2ct.commands._options import Command, json_option, nodes_argument
 from b2ct.commands._output_path import OutputPath
 from b2ct.commands._site_path import SitePath
 from b2ct.errors import B2ctError
-from b2ct.media.manifest import is_built_medium
+from b2ct.media.manifest import Manifest, is_built_medium, manifest_path
 from b2ct.media.request import MediumRequest
 from b2ct.model import Erase, Release, ReleaseId, ResolvedNode
 from b2ct.text.console import human_size, say
@@ -54,7 +54,7 @@ def medium_output_option(suffix: str) -> Callable[[Command], Command]:
         "-o",
         "--output",
         type=OutputPath(),
-        help=f"The file to write. Default: the site's name with {suffix}.",
+        help=f"The file to write. Default: the name of the site or the kickstart, with {suffix}.",
     )
 
 
@@ -124,22 +124,30 @@ def print_boot_step(medium_name: str, site_as_typed: str | None) -> None:
         click.echo(f"then: b2ct up {site_as_typed}")
 
 
+def print_manifest(out: Path, manifest: Manifest, details: Sequence[str], *, as_json: bool) -> None:
+    """Print a new medium's manifest as JSON, or else its summary with these further lines."""
+    if as_json:
+        click.echo(manifest.text(), nl=False)
+        return
+    click.echo(f"{out}: {human_size(out.stat().st_size)}, label {manifest.label}")
+    if manifest.base:
+        click.echo(f"  made from {manifest.base['name']}")
+    for line in details:
+        click.echo(f"  {line}")
+    click.echo(f"  manifest: {manifest_path(out)}")
+
+
 def print_new_medium(medium: FinishedMedium, *, as_json: bool) -> None:
     """Print the properties of a new ISO or USB image, and the nodes it does not install.
 
     For each release that was left out, a note gives the command that builds its ISO or image.
     """
-    if as_json:
-        click.echo(medium.manifest.text(), nl=False)
-    else:
-        click.echo(f"{medium.out}: {human_size(medium.size)}, label {medium.manifest.label}")
-        if medium.manifest.base:
-            click.echo(f"  made from {medium.manifest.base['name']}")
-        for release, names in _node_names_by_release(medium.selection.nodes).items():
-            click.echo(f"  installs {names} ({release.title})")
-        for line in _erase_lines(medium.selection.nodes):
-            click.echo(f"  {line}")
-        click.echo(f"  manifest: {medium.manifest_file}")
+    installs = [
+        f"installs {names} ({release.title})"
+        for release, names in _node_names_by_release(medium.selection.nodes).items()
+    ]
+    details = [*installs, *_erase_lines(medium.selection.nodes)]
+    print_manifest(medium.out, medium.manifest, details, as_json=as_json)
     command, suffix = (
         ("iso build", "iso") if medium.manifest.kind == "iso" else ("usb image", "img")
     )

@@ -33,6 +33,18 @@ def site_argument(command: Command) -> Command:
     )(command)
 
 
+def optional_site_argument(command: Command) -> Command:
+    """Add the argument ``[SITE]`` to a command; its function gets ``site: Path | None``."""
+    return click.argument(
+        "site",
+        type=SitePath(),
+        metavar="[SITE]",
+        required=False,
+        callback=_use_site_proxy,
+        is_eager=True,
+    )(command)
+
+
 def download_site_option(command: Command) -> Command:
     """Add ``--site`` to a command that downloads files and has no ``SITE`` argument.
 
@@ -52,7 +64,8 @@ def _use_site_proxy(ctx: click.Context, _: click.Parameter, site: Path | None) -
 
     This is a click callback. It has no effect during shell completion (``resilient_parsing``).
     """
-    if site is not None and not ctx.resilient_parsing:
+    # `b2ct usb create --kickstart` takes a device in the place of SITE.
+    if site is not None and not ctx.resilient_parsing and not site.is_block_device():
         # Use the root context: click frees its resources even if a later argument is invalid.
         ctx.find_root().with_resource(downloads_for(lambda: load_site(site)))
     return site

@@ -19,10 +19,11 @@ from b2ct.commands._media import (
     print_new_medium,
     site_as_argument,
 )
-from b2ct.commands._options import json_option, print_json, site_argument, vault_options
+from b2ct.commands._options import json_option, optional_site_argument, print_json, vault_options
+from b2ct.commands._own_kickstart import build_kickstart_medium, kickstart_options, require_site
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_install_secrets, load_site_to_install
-from b2ct.media.request import MediumRequest
+from b2ct.media.request import KickstartRequest, MediumRequest
 from b2ct.model import Family
 from b2ct.text.console import ProgressPrinter, human_count, human_size
 from iso_builder.image import SECTOR
@@ -30,6 +31,7 @@ from iso_builder.inspection import IsoReport, inspect_iso
 from iso_builder.verification import Change, VerifyReport, verify_against_base
 
 _FILE = click.Path(path_type=Path)
+_WAYS_TO_BOOT = "as a CD or as BMC virtual media"
 
 
 @click.group()
@@ -45,8 +47,9 @@ def command() -> None:
 
 
 @command.command("build")
-@site_argument
+@optional_site_argument
 @media_options("ISO")
+@kickstart_options
 @base_option
 @medium_output_option(".iso")
 @click.option(
@@ -57,16 +60,18 @@ def command() -> None:
 )
 @vault_options
 def build_command(
-    site: Path,
+    site: Path | None,
     *,
     request: MediumRequest,
+    kickstart: Path | None,
+    unattended: bool,
     base: str | None,
     output: Path | None,
     no_media_check: bool,
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Build an installer ISO for all nodes, or only for NODEs.
+    """Build an installer ISO for all nodes, only for NODEs, or for your own kickstart.
 
     The ISO boots with BIOS and UEFI: from a CD, as BMC virtual media (b2ct install), or from a USB
     key (b2ct usb write). A manifest next to it lists its sources, its nodes and its SHA256.
@@ -80,11 +85,21 @@ def build_command(
     Example:
       b2ct iso build torino
       b2ct iso build torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.iso
+      b2ct iso build --kickstart own.ks --base almalinux-9
     """
     from b2ct.media.base import site_base
     from b2ct.media.image_key import choose_images, fetch_signing_keys, installed_families
     from b2ct.media.make import make_iso, make_iso_from_image
 
+    if kickstart:
+        kickstart_request = KickstartRequest(
+            kickstart, "iso", base, request.release, unattended, media_check=not no_media_check
+        )
+        output = build_kickstart_medium(kickstart_request, site, request, output, as_json=as_json)
+        if not as_json:
+            print_boot_step(f"{output}, {_WAYS_TO_BOOT}", None)
+        return
+    site = require_site(site, unattended=unattended)
     loaded = load_site_to_install(site)
     is_debian = installed_families(loaded, request) == {Family.DEBIAN}
     if is_debian and base:
@@ -116,7 +131,7 @@ def build_command(
     for reason in missing_key_notes:
         click.echo(f"note: {reason}", err=True)
     if not as_json:
-        print_boot_step(f"{output}, as a CD or as BMC virtual media", site_as_argument(site))
+        print_boot_step(f"{output}, {_WAYS_TO_BOOT}", site_as_argument(site))
 
 
 @command.command("inspect")

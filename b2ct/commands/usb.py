@@ -24,16 +24,17 @@ from b2ct.commands._options import (
     consent_option,
     dry_run_option,
     json_option,
+    optional_site_argument,
     print_json,
-    site_argument,
     vault_options,
 )
+from b2ct.commands._own_kickstart import build_kickstart_medium, kickstart_options, require_site
 from b2ct.commands._site_path import SitePath
 from b2ct.commands._usb_key import WriteOptions, device_as_json, prepare_usb_key, write_usb_key
 from b2ct.errors import B2ctError
 from b2ct.load import SITE_FILE, VaultOptions, load_install_secrets, load_site_to_install
 from b2ct.media.manifest import stored_manifest
-from b2ct.media.request import MediumRequest
+from b2ct.media.request import KickstartRequest, MediumRequest
 from b2ct.model import Family, ReleaseId, Site
 from b2ct.model.types import parse_size
 from b2ct.text.console import ProgressPrinter, human_count, human_size, say
@@ -89,9 +90,10 @@ def command() -> None:
 
 
 @command.command("create")
-@site_argument
+@optional_site_argument
 @click.argument("device", type=_FILE, required=False, shell_complete=_complete.usb_keys)
 @release_option
+@kickstart_options
 @base_option
 @_source_option
 @medium_output_option(".img")
@@ -102,10 +104,12 @@ def command() -> None:
 @click.pass_context
 def create_command(
     ctx: click.Context,
-    site: Path,
+    site: Path | None,
     device: Path | None,
     *,
     release: ReleaseId | None,
+    kickstart: Path | None,
+    unattended: bool,
     base: str | None,
     source: str | None,
     output: Path | None,
@@ -114,7 +118,7 @@ def create_command(
     max_size: int,
     vault: VaultOptions,
 ) -> None:
-    """Create the installer USB key for all nodes of a site.
+    """Create the installer USB key for all nodes of a site, or for your own kickstart.
 
     This runs b2ct usb image and b2ct usb write, and checks the USB key before the build. DEVICE is
     needed only if several USB keys are plugged in. Run it as yourself: only the writing uses sudo.
@@ -123,15 +127,27 @@ def create_command(
     Example:
       b2ct usb create torino
       b2ct usb create torino /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
+      b2ct usb create --kickstart own.ks --base almalinux-9
     """
-    model = load_site_to_install(site)
-    site_as_typed = site_as_argument(site)
     options = WriteOptions(_device_host(ctx), consent, max_size)
-    device = prepare_usb_key(device, options, image_command=f"b2ct usb image {site_as_typed}")
     request = MediumRequest(release=release)
-    image = _build_image(
-        site, model, request, base=base, source=source, output=output, size=size, vault=vault
-    )
+    if kickstart:
+        _refuse_system_image(source)
+        if device is None and site and (site.is_relative_to("/dev") or site.is_block_device()):
+            site, device = None, site
+        site_as_typed = None
+        image_command = f"b2ct usb image --kickstart {shlex.quote(str(kickstart))}"
+        device = prepare_usb_key(device, options, image_command=image_command)
+        kickstart_request = KickstartRequest(kickstart, "usb", base, release, unattended, size)
+        image = build_kickstart_medium(kickstart_request, site, request, output)
+    else:
+        site = require_site(site, unattended=unattended)
+        model = load_site_to_install(site)
+        site_as_typed = site_as_argument(site)
+        device = prepare_usb_key(device, options, image_command=f"b2ct usb image {site_as_typed}")
+        image = _build_image(
+            site, model, request, base=base, source=source, output=output, size=size, vault=vault
+        )
     try:
         write_usb_key(image, device, options)
     except (B2ctError, MediaError):
@@ -141,17 +157,20 @@ def create_command(
 
 
 @command.command("image")
-@site_argument
+@optional_site_argument
 @media_options("USB image")
+@kickstart_options
 @base_option
 @_source_option
 @medium_output_option(".img")
 @_size_option
 @vault_options
 def image_command(
-    site: Path,
+    site: Path | None,
     *,
     request: MediumRequest,
+    kickstart: Path | None,
+    unattended: bool,
     base: str | None,
     source: str | None,
     output: Path | None,
@@ -159,7 +178,7 @@ def image_command(
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Build a USB installer image for all nodes, or only for NODEs.
+    """Build a USB installer image for all nodes, only for NODEs, or for your own kickstart.
 
     b2ct usb write copies the image to a USB key.
 
@@ -178,21 +197,37 @@ def image_command(
       b2ct usb image torino
       b2ct usb image torino --from mirror
       b2ct usb image torino hv1 --base ~/AlmaLinux-9.6-x86_64-boot.iso -o hv1.img
+      b2ct usb image --kickstart own.ks --base almalinux-9
     """
-    image = _build_image(
-        site,
-        load_site_to_install(site),
-        request,
-        base=base,
-        source=source,
-        output=output,
-        size=size,
-        vault=vault,
-        as_json=as_json,
-    )
+    if kickstart:
+        _refuse_system_image(source)
+        kickstart_request = KickstartRequest(
+            kickstart, "usb", base, request.release, unattended, size
+        )
+        image = build_kickstart_medium(kickstart_request, site, request, output, as_json=as_json)
+        last_step = ""
+    else:
+        site = require_site(site, unattended=unattended)
+        image = _build_image(
+            site,
+            load_site_to_install(site),
+            request,
+            base=base,
+            source=source,
+            output=output,
+            size=size,
+            vault=vault,
+            as_json=as_json,
+        )
+        last_step = f", and run b2ct up {site_as_argument(site)}"
     if not as_json:
         click.echo(f"next: b2ct usb list; {_write_command(image, '/dev/disk/by-id/usb-…')}")
-        click.echo(f"then: boot each server from it, and run b2ct up {site_as_argument(site)}")
+        click.echo(f"then: boot each server from it{last_step}")
+
+
+def _refuse_system_image(source: str | None) -> None:
+    if source == "image":
+        raise B2ctError("your own kickstart chooses what it installs", "leave out --from image")
 
 
 def _build_image(

@@ -39,6 +39,7 @@ from b2ct.media.plan import (
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, ReleaseId, Site
 from b2ct.render import Hashes, Rendered
+from iso_builder.bootconfig import MenuEntry
 from iso_builder.build import build_iso
 from iso_builder.image import Image
 from iso_builder.layouts import read_architecture, read_medium
@@ -52,7 +53,7 @@ from iso_builder.usb import build_usb_image
 #: AlmaLinux 10 also has a build for older processors, x86_64_v2, with repositories of its own.
 _CPU_LEVEL = re.compile(r"x86[_-]64[_-]v\d", re.IGNORECASE)
 #: The programs that build each kind of medium.
-_BUILD_PROGRAMS = {
+BUILD_PROGRAMS = {
     "usb": ("mtools", "syslinux"),
     "iso": ("xorriso", "mtools"),
     "oemdrv-iso": ("xorriso",),
@@ -72,13 +73,11 @@ class PreparedMedium:
 
 @dataclass(frozen=True)
 class FinishedMedium:
-    """A finished medium. ``size`` is in bytes."""
+    """A finished medium for nodes of a site."""
 
     out: Path
-    manifest_file: Path
     manifest: Manifest
     selection: NodeSelection
-    size: int
 
 
 def prepare_medium(
@@ -121,7 +120,7 @@ def prepare_medium(
         require_volume_space(selection, image)
         rendered = render_with_image(selection, hashes, image)
     manifest = _new_manifest(
-        kind, selection, [rendered], _base_facts(base), [image] if image else []
+        kind, selection, [rendered], base_facts(base), [image] if image else []
     )
     plan = media_plan(selection, manifest, [rendered], {})
     return PreparedMedium(selection, rendered, plan, manifest)
@@ -135,7 +134,7 @@ def _prepare_debian(
     refuse_for_preseed(selection)
     refuse_kept_volumes(selection, request)
     rendered = render_selection(selection, hashes)
-    manifest = _new_manifest("usb", selection, [rendered], _base_facts(base))
+    manifest = _new_manifest("usb", selection, [rendered], base_facts(base))
     plan = media_plan(
         selection, manifest, [rendered], {archive_path(rendered): preseed_archive(rendered)}
     )
@@ -163,7 +162,7 @@ def _new_manifest(
         images={image_path(image): image.sha256 for image in images},
         arguments={entry.ident: entry.arguments for entry in boot_menu(selection, None)},
         base=base,
-        tools=tool_versions(_BUILD_PROGRAMS[kind]),
+        tools=tool_versions(BUILD_PROGRAMS[kind]),
     )
 
 
@@ -197,10 +196,8 @@ def make_usb_image(
         entries = build_usb_image(
             base.path, out, prepared.plan, files=files, size=size, progress=progress
         )
-    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
-    return _finish_medium(
-        prepared.selection, prepared.manifest, out, {"menu": command_lines}, progress=progress
-    )
+    manifest = finish_manifest(prepared.manifest, out, entries, progress)
+    return FinishedMedium(out, manifest, prepared.selection)
 
 
 def make_usb_from_image(
@@ -225,8 +222,7 @@ def make_usb_from_image(
     )
     arguments = request.kernel_arguments
     entries = build_image_usb_key(needed_images, out, plan, arguments, size=size, progress=progress)
-    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
-    return _finish_medium(selection, manifest, out, {"menu": command_lines}, progress=progress)
+    return FinishedMedium(out, finish_manifest(manifest, out, entries, progress), selection)
 
 
 def make_iso_from_image(
@@ -244,8 +240,7 @@ def make_iso_from_image(
         site, hashes, request, images, keys, progress=progress, kind="iso"
     )
     entries = build_image_iso(needed_images, out, plan, request.kernel_arguments, progress)
-    command_lines = tuple(entry.command_line for entry in entries if entry.kernel)
-    return _finish_medium(selection, manifest, out, {"menu": command_lines}, progress=progress)
+    return FinishedMedium(out, finish_manifest(manifest, out, entries, progress), selection)
 
 
 def _prepare_images(
@@ -316,18 +311,28 @@ def make_iso(
     :param media_check: implant the MD5 of the new content, which the installer checks.
     """
     prepared = prepare_medium(site, hashes, request, base, kind="iso")
-    result = build_iso(base.path, out, prepared.plan, media_check=media_check, progress=progress)
+    manifest = write_iso(
+        base, out, prepared.plan, prepared.manifest, media_check=media_check, progress=progress
+    )
+    return FinishedMedium(out, manifest, prepared.selection)
+
+
+def write_iso(
+    base: VerifiedBase,
+    out: Path,
+    plan: MediaPlan,
+    manifest: Manifest,
+    *,
+    media_check: bool,
+    progress: Progress,
+) -> Manifest:
+    """Build a planned ISO from an Enterprise Linux base; write and return its finished manifest."""
+    result = build_iso(base.path, out, plan, media_check=media_check, progress=progress)
     command_lines: dict[str, tuple[str, ...]] = {}
     for line in result.command_lines:
         command_lines[line.file] = (*command_lines.get(line.file, ()), line.text)
-    return _finish_medium(
-        prepared.selection,
-        prepared.manifest,
-        out,
-        command_lines,
-        progress=progress,
-        media_check=result.media_check,
-    )
+    manifest = replace(manifest, command_lines=command_lines, media_check=result.media_check)
+    return finish_manifest(manifest, out, (), progress)
 
 
 def make_oemdrv(
@@ -363,31 +368,24 @@ def _write_oemdrv(
         label=OEMDRV_LABEL,
         nodes=tuple(node.name for node in selection.nodes),
         kickstarts={OEMDRV_KICKSTART: rendered.sha256},
-        tools=tool_versions(_BUILD_PROGRAMS[f"oemdrv-{kind}"]),
+        tools=tool_versions(BUILD_PROGRAMS[f"oemdrv-{kind}"]),
     )
     build_oemdrv(out, oemdrv_files(rendered, manifest), kind=kind)
-    return _finish_medium(selection, manifest, out, {}, progress=silent)
+    return FinishedMedium(out, finish_manifest(manifest, out, (), silent), selection)
 
 
-def _finish_medium(
-    selection: NodeSelection,
-    manifest: Manifest,
-    out: Path,
-    command_lines: Mapping[str, tuple[str, ...]],
-    *,
-    progress: Progress,
-    media_check: str | None = None,
-) -> FinishedMedium:
+def finish_manifest(
+    manifest: Manifest, out: Path, menu: Iterable[MenuEntry], progress: Progress
+) -> Manifest:
     """Hash a built medium, complete its manifest, and write the manifest next to it."""
-    digest = sha256_of(out, progress)
-    finished = manifest.finished(
-        out, sha256=digest, command_lines=command_lines, media_check=media_check
-    )
-    path = write_manifest(finished, out)
-    return FinishedMedium(out, path, finished, selection, out.stat().st_size)
+    if command_lines := tuple(entry.command_line for entry in menu if entry.kernel):
+        manifest = replace(manifest, command_lines={"menu": command_lines})
+    finished = manifest.finished(out, sha256=sha256_of(out, progress))
+    write_manifest(finished, out)
+    return finished
 
 
-def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
+def base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
     """Return the manifest's description of the base medium."""
     return {
         "id": base.id,

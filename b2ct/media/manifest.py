@@ -36,7 +36,7 @@ class Manifest:
     ``kickstarts`` and ``images`` map a path on the medium to the SHA256 of the text or system image
     there; ``arguments`` maps a menu entry to the arguments added to its kernel command line.
     ``output``, ``size`` (bytes) and ``sha256`` describe the finished file: only the manifest beside
-    the medium has them.
+    the medium has them. A medium with the admin's own kickstart has an empty ``site``.
     """
 
     kind: str

@@ -1,8 +1,9 @@
-"""The nodes that an admin requests a medium for."""
+"""What an admin requests a medium for: nodes of a site, or their own kickstart."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from pathlib import Path
 
 from b2ct.model import ReleaseId
 
@@ -21,3 +22,19 @@ class MediumRequest:
     release: ReleaseId | None = None
     kernel_arguments: tuple[str, ...] = ()
     run: str = ""
+
+
+@dataclass(frozen=True)
+class KickstartRequest:
+    """A medium of ``kind`` ``iso`` or ``usb`` that starts the admin's own kickstart ``file``.
+
+    ``base`` is an ID or a path. ``size`` (bytes) is for a USB image, ``media_check`` for an ISO.
+    """
+
+    file: Path
+    kind: str
+    base: str | None = None
+    release: ReleaseId | None = None
+    is_unattended: bool = False
+    size: int | None = None
+    media_check: bool = True

@@ -12,6 +12,7 @@ from iso_builder.plan import BootEntry
 
 SIGNATURE = re.compile(r"(?m)^\s*(?:menuentry|submenu)\s+[\"'\S].*\{")
 
+_NO_TIMEOUT = -1
 _ENTRY_HEADER = re.compile(
     r"^\s*(?P<kind>menuentry|submenu)\s+(?P<title>'[^']*'|\"[^\"]*\"|\S+)(?P<rest>.*)$"
 )
@@ -228,7 +229,7 @@ def edit(text: str, change: BootChange) -> str:
     settings = [
         *_serial_console_lines(plan.serial or ""),
         f'set default="{model.OWN}{plan.entries[0].ident}"',
-        f"set timeout={plan.timeout_s}",
+        f"set timeout={_NO_TIMEOUT if plan.timeout_s is None else plan.timeout_s}",
         "",
     ]
     output_lines: list[str] = []

@@ -112,10 +112,11 @@ def edit(text: str, change: BootChange) -> str:
     new_entries += [f"title {_LOCAL_TITLE}", f"\t# {model.OWN}local", "\treboot"]
     dropped_lines = model.dropped_lines(entries, change)
     kernel_lines = model.kernel_lines(entries)
+    timeout_lines = [] if plan.timeout_s is None else [f"timeout={plan.timeout_s}"]
     output_lines: list[str] = []
     for line_index, line in enumerate(lines):
         if line_index == entries[0].first:
-            output_lines += ["default=0", f"timeout={plan.timeout_s}", *new_entries]
+            output_lines += ["default=0", *timeout_lines, *new_entries]
         if line_index in dropped_lines or (_OPTION.match(line) and line_index < entries[0].first):
             continue
         output_lines.append(change.vendor_line(line) if line_index in kernel_lines else line)

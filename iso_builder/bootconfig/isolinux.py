@@ -224,9 +224,8 @@ def edit(text: str, change: BootChange) -> str:
     new_entries = menu(change, lines, model.template(entries))
     dropped_lines = model.dropped_lines(entries, change)
     port = model.serial_port(plan.serial) if plan.serial else None
-    # isolinux counts tenths of seconds, and 0 would wait for ever.
     settings = [
-        f"timeout {max(plan.timeout_s * 10, 1)}",
+        model.syslinux_timeout(plan),
         f"menu title {model.printable_title(plan.title)}",
     ]
     keywords = _split_lines(lines)

@@ -157,6 +157,12 @@ def serial_port(console: str) -> tuple[int, int] | None:
     return int(match[1]), int(match[2] or 9600)
 
 
+def syslinux_timeout(plan: MediaPlan) -> str:
+    """Return the ``timeout`` line of syslinux: it counts tenths of seconds, and 0 means never."""
+    tenths = 0 if plan.timeout_s is None else max(plan.timeout_s * 10, 1)
+    return f"timeout {tenths}"
+
+
 def template(entries: Iterable[MenuEntry]) -> MenuEntry:
     """Return the original installer entry that b2ct copies: the default, else the first."""
     candidates = [entry for entry in entries if entry.is_installer and not entry.is_own]

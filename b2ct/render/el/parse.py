@@ -218,13 +218,15 @@ class _CollectingParser(KickstartParser):  # type: ignore[misc]
     """A parser that collects errors instead of stopping, and records each warning's line."""
 
     def __init__(self, handler: Any, caught_warnings: list[warnings.WarningMessage]) -> None:  # noqa: ANN401
-        super().__init__(handler)
+        super().__init__(handler, followIncludes=False)
         self.error_messages: list[tuple[int, str]] = []
         self.caught_warnings = caught_warnings
         self.warning_lines: dict[int, int] = {}
+        self.commands: dict[int, list[str]] = {}
 
     def handleCommand(self, lineno: int, args: Any) -> Any:  # noqa: ANN401, N802 - its name
         """Handle a command, and record its line number for each warning that it causes."""
+        self.commands[lineno] = list(args)
         warning_count = len(self.caught_warnings)
         try:
             return super().handleCommand(lineno, args)
@@ -239,13 +241,31 @@ class _CollectingParser(KickstartParser):  # type: ignore[misc]
         except KickstartError as error:
             self.error_messages.append((error.lineno or 0, _one_line(error.message)))
 
+    def current_line(self, lines: Sequence[str]) -> int:
+        """Return the number of the last line that was read outside of a section; 0 if none."""
+        text = self._line.removesuffix("\n")
+        return lines.index(text) + 1 if text in lines else 0
+
 
 def _one_line(message: object) -> str:
     return " ".join(str(message).split())
 
 
-def _validate(version: str, lines: Sequence[str]) -> _Messages:
-    """Parse lines with pykickstart, and return (line, message) of every error and warning.
+@dataclass(frozen=True)
+class Reading:
+    """What pykickstart made of a kickstart. Errors and warnings are (line, message).
+
+    ``commands`` maps line numbers to words. ``handler`` is valid until the next kickstart is read.
+    """
+
+    handler: Any
+    commands: dict[int, list[str]]
+    errors: _Messages
+    warnings: _Messages
+
+
+def read_lines(version: str, lines: Sequence[str]) -> Reading:
+    """Parse lines with pykickstart, without following ``%include``.
 
     Two harmless warnings are dropped: about several BIOS boot partitions, and about a VLAN with the
     same ``--device`` as another line.
@@ -257,10 +277,12 @@ def _validate(version: str, lines: Sequence[str]) -> _Messages:
         try:
             parser.readKickstartFromString("\n".join(lines) + "\n")
         except KickstartError as error:
-            parser.error_messages.append((error.lineno or 0, _one_line(error)))
+            line_number = error.lineno or parser.current_line(lines)
+            parser.error_messages.append((line_number, _one_line(error.message or error)))
         except Exception as error:  # pykickstart raises arbitrary exceptions on some bad input
-            parser.error_messages.append((0, f"pykickstart cannot read this: {_one_line(error)}"))
-    messages = list(parser.error_messages)
+            message = f"pykickstart cannot read this: {_one_line(error)}"
+            parser.error_messages.append((parser.current_line(lines), message))
+    messages = []
     for index, warning in enumerate(caught_warnings):
         message = _one_line(warning.message)
         if _BIOS_BOOT_TWICE in message or _is_vlan_of_same_device(parser.handler, message):
@@ -268,7 +290,13 @@ def _validate(version: str, lines: Sequence[str]) -> _Messages:
         match = _LINE_IN_MESSAGE.search(message)
         line_number = int(match[1]) if match else parser.warning_lines.get(index, 0)
         messages.append((line_number, message))
-    return tuple(messages)
+    return Reading(parser.handler, parser.commands, tuple(parser.error_messages), tuple(messages))
+
+
+def _validate(version: str, lines: Sequence[str]) -> _Messages:
+    """Return (line, message) of every error and warning of pykickstart."""
+    reading = read_lines(version, lines)
+    return reading.errors + reading.warnings
 
 
 def _is_vlan_of_same_device(handler: Any, message: str) -> bool:  # noqa: ANN401

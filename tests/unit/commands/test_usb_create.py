@@ -25,6 +25,7 @@ from tests.support.media.bases import cached_base
 from tests.support.media.fake_usb_key import attach_usb_key
 from tests.support.media.fakehost import FakeHost
 from tests.support.media.make_media import SITE
+from tests.support.media.own_kickstart import OWN_KICKSTART
 
 __all__ = ["isolated_environment", "key_maker", "vendor_key", "vendor_site", "web"]  # for pytest
 
@@ -129,6 +130,16 @@ def test_create_fetches_builds_and_writes_the_only_usb_key(b2ct, usb_key):
     next_steps = "next: boot each server from this USB key\nthen: b2ct up torino\n"
     assert output.endswith(next_steps)
     assert b2ct("usb", "write", "torino.img", usb_key.link, CONSENT).endswith(next_steps)
+
+
+@needs_root
+def test_create_writes_an_own_kickstart_to_the_named_usb_key(b2ct, usb_key):
+    Path("own.ks").write_text(OWN_KICKSTART)
+    output = b2ct("usb", "create", "--kickstart", "own.ks", usb_key.link, CONSENT)
+    assert is_on(usb_key, "own.img")
+    next_step = "next: boot each server from this USB key\n"
+    assert output.endswith(next_step)
+    assert b2ct("usb", "write", "own.img", usb_key.link, CONSENT).endswith(next_step)
 
 
 @needs_root
