@@ -17,6 +17,7 @@ from b2ct.load.usual_words import name_for_synonym
 from b2ct.load.working_form import corrected_form
 from b2ct.model import Site
 from b2ct.model.marks import DURATIONS, Unit
+from b2ct.model.nodes.own_steps import KICKSTART_HINT, KICKSTART_LINE
 from b2ct.model.nodes.releases import ReleaseId, release_hint
 from b2ct.model.types import PATTERNS, decimal_comma_problem
 from b2ct.shared.network.bonding import OPTIONS as BOND_OPTIONS
@@ -54,6 +55,7 @@ _SETTING_BY_FOREIGN_KEY = {
          _hardware_or_node_path("passthrough")),
         ("post post_install postinstall post_script late_command",
          "install.script; for steps after the installation, as site.playbooks"),
+        ("kickstart ks", "an option: b2ct iso build --kickstart FILE"),
     )
     for name in names.split()
 }  # fmt: skip
@@ -104,6 +106,8 @@ def explain(
         if path in document.reported:
             continue
         message, hint, path = _explain_error(error, path, document, root)
+        if isinstance(error["input"], str) and KICKSTART_LINE.search(error["input"]):
+            message, hint = "a kickstart's section does not belong in site.yml", KICKSTART_HINT
         text = message if path == ("plugin",) else f"{dotted(path)}: {message}"
         problems.setdefault(path, Problem(document.file, document.line(path), text, hint))
     return list(problems.values())

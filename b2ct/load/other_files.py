@@ -29,7 +29,8 @@ _OTHER_FILE_KINDS: Final = (
         (),
         r"^%(?:packages|pre|post)\b|^d-i ",
         "a kickstart or preseed file",
-        "b2ct writes those from a site.yml: b2ct new SITE, then b2ct kickstart SITE",
+        "to boot a kickstart: b2ct iso build --kickstart {file}; b2ct kickstart SITE writes both"
+        " kinds from a site.yml",
     ),
     (
         (".ini",),

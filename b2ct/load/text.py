@@ -9,6 +9,7 @@ from typing import Final
 import yaml
 
 from b2ct.errors import Problem, ProblemsError
+from b2ct.model.nodes.own_steps import KICKSTART_HINT, KICKSTART_KEYWORD
 
 #: Control characters that YAML 1.1 forbids (section 5.1); NUL would end libyaml's input.
 _FORBIDDEN_CHARACTER: Final = re.compile(
@@ -66,6 +67,10 @@ _COMMON_MISTAKES: Final = (
     (
         re.compile(r"^```\w*[ \r]*$", re.MULTILINE),
         ("this line is Markdown's mark around code", "remove it"),
+    ),
+    (
+        re.compile(rf"^(?:[ ]*(?:\w+:|-) +)?{KICKSTART_KEYWORD}", re.MULTILINE),
+        ("this line belongs to a kickstart, and is not YAML", KICKSTART_HINT),
     ),
     (
         re.compile(r"^[ ]*\t", re.MULTILINE),

@@ -17,6 +17,21 @@ _MAX_SCRIPT_BYTES: Final = 256 << 10
 _SECRET_PATTERN: Final = re.compile(
     rb"\{\{[^}\n]*\bvault_|\$ANSIBLE_VAULT;|-BEGIN [A-Z ]*PRIVATE KEY-|://[^/\s:]+:[^/\s$]+@"
 )
+#: Matches the keyword of a kickstart's section, or of its end.
+KICKSTART_KEYWORD: Final = (
+    r"%(?:pre|pre-install|post|packages|onerror|traceback|addon|anaconda|include|ksappend|end)"
+    r"(?!\S)"
+)
+KICKSTART_LINE: Final = re.compile(rf"^[ \t]*{KICKSTART_KEYWORD}", re.MULTILINE)
+KICKSTART_HINT: Final = (
+    "remove the lines %post and %end, begin the file with #!/bin/sh -e, and name it as"
+    " install.script; list packages as install.packages; for %pre or a whole kickstart, use"
+    " b2ct iso build --kickstart FILE"
+)
+#: A here-document is data, and may well be a kickstart that the script writes.
+_HERE_DOCUMENT: Final = re.compile(
+    r"""(?<!<)<<-? *\\?['"]?(\w+).*\n(?:.*\n)*?\t*\1$""", re.MULTILINE
+)
 NO_SECRETS_HINT: Final = (
     "anyone with the USB key or ISO can read the script:"
     " move this step into a playbook of site.playbooks"
@@ -72,8 +87,8 @@ def read_site_file(file: Path, limit: int) -> bytes:
 def read_script(file: Path) -> bytes:
     """Read and validate the install script, converting Windows encodings and line ends.
 
-    The script must be text that starts with a ``#!`` line. It must hold no secret, because anyone
-    with the install medium can read it.
+    The script must be text that starts with a ``#!`` line, and no part of a kickstart. It must
+    hold no secret, because anyone with the install medium can read it.
     """
     raw = read_site_file(file, _MAX_SCRIPT_BYTES)
     if b"\0" in raw:  # UTF-16; a script in any 8-bit encoding keeps its bytes
@@ -81,6 +96,11 @@ def read_script(file: Path) -> bytes:
     script = raw.removeprefix(b"\xef\xbb\xbf").replace(b"\r\n", b"\n")
     if b"\0" in script or b"\r" in script.partition(b"\n")[0]:
         raise B2ctError(f"{file} is not a text with lines", "save it as UTF-8")
+    code = _HERE_DOCUMENT.sub(lambda match: "\n" * match[0].count("\n"), script.decode("latin-1"))
+    if section := KICKSTART_LINE.search(code):
+        line_number = code.count("\n", 0, section.start()) + 1
+        message = f"line {line_number} of {file} has {section[0].strip()}, which is not a command"
+        raise B2ctError(message, KICKSTART_HINT)
     if not re.match(rb"#! ?/", script):
         hint = "begin it with #!/bin/sh -e, which also ends it at the first failure"
         raise B2ctError(f"{file} does not name its interpreter", hint)

@@ -135,6 +135,10 @@ def test_debian_runs_script_in_chroot_and_returns_its_status(
     [
         (None, "site.yml:30: install.script: cannot read"),
         (b"echo hello\n", "begin it with #!/bin/sh -e"),
+        (b"#!/bin/sh -e\n%post --log=/root/log\ntrue\n%end\n", "enrol.sh has %post, which"),
+        (b"%post\r\ntrue\r\n%end\r\n", "remove the lines %post and %end"),
+        (b"#!/bin/sh\ncat <<A\n%post\nA\n  %end\n", "line 5 of"),
+        (b"text\n%packages\n@core\n%end\n", "b2ct iso build --kickstart FILE"),
         (b"#!/bin/sh\recho\r", "is not a text with lines"),
         (b"#!/bin/sh\njoin {{ vault_join }}\n", "line 2 of"),
         (b"#!/bin/sh\ncurl https://ada:pw@example.org\n", "has or asks for a secret"),
@@ -159,3 +163,23 @@ def test_check_and_kickstart_commands_reject_bad_script(tmp_path, content, messa
     )
     assert kickstart_result.exit_code == 2 and "enrol.sh" in kickstart_result.output
     assert not list(tmp_path.glob("out/*"))
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "script: |\n    %post\n    true\n    %end",
+        "script: %post",
+        "pre: |\n    %pre\n    true\n    %end",
+        "packages: |\n    %packages\n    vim\n    %end",
+        "packages: ['%packages', vim, '%end']",
+        "script: enrol.sh\n%post\ntrue\n%end",
+        "kickstart: own.ks",
+    ],
+)
+def test_kickstart_pasted_into_the_site_is_refused_with_the_working_form(tmp_path, setting):
+    file = site_with_script(tmp_path, b"#!/bin/sh\n") / "site.yml"
+    file.write_text(file.read_text().replace("script: enrol.sh", setting))
+    result = CliRunner().invoke(main, ["check", str(file)])
+    assert result.exit_code == 2
+    assert "b2ct iso build --kickstart FILE" in result.output
