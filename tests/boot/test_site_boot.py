@@ -1,17 +1,19 @@
-"""End-to-end tests: build installer media from site.yml with the CLI, and boot a VM from them."""
+"""End-to-end tests: build installer media with the CLI, and boot a VM from them."""
 
 from __future__ import annotations
 
 import hashlib
 import json
+import re
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.boot.probe import ProbeReport, boot_and_probe, bootable_base
-from tests.boot.qemu import Drive
+from tests.boot.probe import LIMIT_S, ProbeReport, boot_and_probe, bootable_base, parse_probe_output
+from tests.boot.qemu import Bus, Drive, Firmware, QemuVm, VmSpec
+from tests.support.media.own_kickstart import OWN_KICKSTART
 
 pytestmark = pytest.mark.boot
 
@@ -107,3 +109,28 @@ def test_example_site_oemdrv_key_gives_kickstart_to_stock_iso(tmp_path: Path) ->
     )
     assert boot_report.secure_boot
     _assert_kickstart_found(boot_report, "OEMDRV", *_manifest_kickstart(media_file))
+
+
+@pytest.mark.parametrize(
+    ("command", "firmware", "bus"),
+    [("iso build", "bios", "ahci-cd"), ("usb image", "bios", "usb"), ("usb image", "uefi", "usb")],
+)
+def test_own_kickstart_starts_only_after_enter(
+    trusted_base_iso: Path, tmp_path: Path, command: str, firmware: Firmware, bus: Bus
+) -> None:
+    kickstart = tmp_path / "own.ks"
+    kickstart.write_text(f"{OWN_KICKSTART}bootloader --append=console=ttyS0,115200n8\n")
+    media_file = tmp_path / "own.medium"
+    base = trusted_base_iso
+    _run_b2ct(*command.split(), "--kickstart", kickstart, "--base", base, "-o", media_file)
+    spec = VmSpec("own", firmware=firmware, drives=(Drive(media_file, bus, boot=True),))
+    with QemuVm(spec, tmp_path) as vm:
+        vm.wait_for("Install with own.ks", limit_s=LIMIT_S)
+        vm.run_for(15)  # longer than the countdown of a site's medium
+        assert not re.search("[Aa]utomatic|B2CT-", vm.console)
+        vm.send("\r")
+        vm.wait_for(r"^B2CT-END", limit_s=LIMIT_S)
+        boot_report = parse_probe_output(vm.console)
+    label = json.loads((tmp_path / "own.medium.manifest.json").read_text())["label"]
+    digest = hashlib.sha256(kickstart.read_bytes()).hexdigest()
+    _assert_kickstart_found(boot_report, label, "/b2ct/ks.cfg", digest)

@@ -10,7 +10,8 @@ import click
 
 from b2ct.downloads.resolve import VerifiedBase
 from b2ct.media.make import make_iso, make_usb_image, make_worker_oemdrv
-from b2ct.media.request import MediumRequest
+from b2ct.media.own_kickstart import make_kickstart_medium
+from b2ct.media.request import KickstartRequest, MediumRequest
 from b2ct.model import Site
 from b2ct.render import Hashes
 from b2ct.render.el.static import render_static
@@ -161,6 +162,22 @@ def install_static_kickstart(context: InstallContext, servers: list[ServerVm]) -
     return servers
 
 
+def install_own_kickstart(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Install a server from the ISO of ``b2ct iso build --kickstart``; press Enter in its menu.
+
+    A static kickstart serves as the admin's own, so that site.yml describes the server.
+    """
+    (server,) = servers
+    (kickstart,) = render_static(context.site, context.secrets, [server.node])
+    file = context.folder / "own.ks"
+    file.write_text(kickstart.text)
+    iso = context.folder / "own.iso"
+    with ProgressPrinter() as progress:
+        make_kickstart_medium(KickstartRequest(file, "iso", str(context.base.path)), iso, progress)
+    run_installer(server, server.spec(iso), (("Install with own.ks", ""),))
+    return servers
+
+
 def install_worker(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
     """Install the worker image in a VM with a context CD like the one OpenNebula provides."""
     (server,) = servers
@@ -234,5 +251,6 @@ CASES = {
     "static": InstallCase(
         install_static_kickstart, {"node1": "bios"}, disks={"node1": _NAMED_DISK}
     ),
+    "own": InstallCase(install_own_kickstart, {"node1": "bios"}, disks={"node1": _NAMED_DISK}),
     "worker": InstallCase(install_worker, {"node1": "bios"}, deployable=False),
 }

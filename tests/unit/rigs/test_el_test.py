@@ -11,6 +11,7 @@ import ssl
 import subprocess
 import termios
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
@@ -140,6 +141,7 @@ def test_unreachable_servers_fail_deploy_and_skip_verify(
         ("iso", ["B2CT-EXAMPL"]),
         ("unknown", ["B2CT-EXAMPL"]),
         ("static", ["vendor", "OEMDRV"]),
+        ("own", ["KS-*-CD"]),
         ("worker", ["vendor", "CONTEXT", "OEMDRV"]),
     ],
 )
@@ -169,7 +171,10 @@ def test_each_case_boots_installer_with_expected_media_and_firmware(
     assert installer.firmware == installed.spec().firmware == firmware
     media = [drive for drive in installer.drives if drive.path != server.disk]
     offsets = {"usb": fattools.PARTITION_OFFSET, "ahci-cd": 0}
-    assert [fattools.probe(drive.path, offsets[drive.bus])["LABEL"] for drive in media] == labels
+    found_labels = [fattools.probe(drive.path, offsets[drive.bus])["LABEL"] for drive in media]
+    assert fnmatchcase(" ".join(found_labels), " ".join(labels))
+    if case_name == "own":  # the case waits for the menu on the serial console
+        assert "console=ttyS0" in (tmp_path / "own.iso.manifest.json").read_text()
     assert ("inst.stage2=hd:LABEL=vendor " in installer.append) == ("vendor" in labels)
     known_macs = {nic.mac for nic in installer.networks} & set(server.node.macs.values())
     assert bool(known_macs) == (case_name != "unknown")
