@@ -251,6 +251,8 @@ SHOWN_BY = {
     "b2ct/opennebula/vms/placement.py": MIGRATING_COMMANDS,
     "b2ct/commands/_image.py": "image build",
     "b2ct/commands/_usb_key.py": "usb create, usb write",
+    "b2ct/commands/_own_kickstart.py": "iso build, usb image, usb create",
+    "b2ct/media/own_kickstart.py": "iso build, usb image, usb create",
     "b2ct/deploy/view.py": "plan, deploy",
     "b2ct/verify/formats.py": "verify",
     "b2ct/discover/": "discover",
