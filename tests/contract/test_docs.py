@@ -9,11 +9,10 @@ import shutil
 import subprocess
 import sys
 from hashlib import sha256
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 import pytest
-import yaml
 
 from b2ct.load.document import parse
 
@@ -64,10 +63,9 @@ def test_the_index_lists_every_page_once_under_its_title() -> None:
 def test_tutorials_name_no_address_from_the_vm_range() -> None:
     """A VM's address is unpredictable: leases are sequential, and `b2ct verify` takes one."""
     text = "".join(page.read_text() for page in sorted((DOCS / "tutorial").glob("*.md")))
-    (vm_range,) = re.findall(r"\{first: \S+, last: \S+\}", text)
-    first, last = map(ip_address, yaml.safe_load(vm_range).values())
-    addresses = map(ip_address, re.findall(r"\b10(?:\.\d+){3}\b", text.replace(vm_range, "")))
-    assert not [address for address in addresses if int(first) <= int(address) <= int(last)]
+    addresses = [ip_address(address) for address in re.findall(r"\b10(?:\.\d+){3}\b", text)]
+    assert addresses
+    assert not [address for address in addresses if address in ip_network("10.213.0.0/22")]
 
 
 def test_pages_and_headings_cited_in_messages_exist() -> None:

@@ -23,7 +23,7 @@ from b2ct.load import read_site
 from tests.support.pages import DOCS, section, sections
 from tests.support.pki import root_ca
 from tests.support.project.page_sites import merge_yaml_nodes, site_yaml_blocks
-from tests.support.sites.site_texts import HEAD, SSH_KEY
+from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = pytest.mark.integration
 
@@ -308,11 +308,6 @@ def test_san_example_passes_check_with_and_without_ha(
         )
         site = merge_yaml_nodes(site, yaml.compose(ha))
     assert unexpected_messages(site, site_dir, []) == []
-
-
-def test_readme_example_needs_only_the_site_section_to_pass(site_dir: Path) -> None:
-    (block,) = site_yaml_blocks(PAGES["README.md"])
-    assert unexpected_messages(yaml.compose(HEAD + block), site_dir, []) == []
 
 
 @pytest.mark.parametrize(

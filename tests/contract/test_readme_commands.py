@@ -4,7 +4,9 @@ They run in a copy of the files that git tracks, with these exceptions:
 
 - The copy reuses this Python environment, so `make` only prints its recipes.
 - Nothing is downloaded: Debian's system image and AlmaLinux's ISO are the tests' own.
-- What needs a server, a USB key or a container does not run, and playbooks are only loaded.
+- What needs a container does not run, and playbooks are only loaded.
+
+tests/boot/test_four_steps.py and `make real-test` follow the four steps, which need servers.
 """
 
 from __future__ import annotations
@@ -28,15 +30,15 @@ from b2ct.model import ReleaseId
 from tests.support.ansible import plain
 from tests.support.media.bases import cached_base
 from tests.support.media.image_key import store, store_fake_image  # noqa: F401 - a fixture
-from tests.support.project.readme import readme_commands
+from tests.support.project.readme import first_cloud_block, first_cloud_commands, readme_commands
 from tests.support.sites.site_texts import SSH_KEY
 
 pytestmark = pytest.mark.slow
 
 README = (plain.ROOT / "README.md").read_text()
-DEMO, DEBIAN_CLOUD, EL_MEDIA = re.findall(r"(?s)```sh\n(.*?)```", README)
-(SETUP,) = re.findall(r"(?m)^`(make setup .*?)`", README)
-NEEDS_SERVER = ("sudo ", "b2ct deploy ", "b2ct verify ", "molecule test ")
+_, DEMO = re.findall(r"(?s)```sh\n(.*?)```", README)
+(SETUP,) = re.findall(r"`(make setup .*?)`", README)
+NEEDS_SERVER = ("molecule test ",)
 
 
 class Terminal:
@@ -57,9 +59,9 @@ class Terminal:
 
     def _run_b2ct(self, arguments: list[str]) -> None:
         """Run b2ct in this process, with test media in place of downloads."""
-        if arguments[:2] == ["base", "fetch"]:
+        if arguments[:2] == ["iso", "build"]:
             iso = cached_base("el9")
-            arguments = ["base", "add", str(iso), "--sha256", sha256_of(iso), "--id", arguments[2]]
+            self.run(f"b2ct base add {iso} --sha256 {sha256_of(iso)} --id almalinux-9")
         if arguments[:2] == ["usb", "image"]:
             store_fake_image(ReleaseId.DEBIAN_13, Path("inventories", arguments[2]))
         result = CliRunner().invoke(main, arguments)
@@ -115,7 +117,6 @@ def test_readme_make_targets_exist(terminal: Terminal) -> None:
     [
         pytest.param(readme_commands("build USB installers"), "torino.img", id="USB"),
         pytest.param(readme_commands("build kickstarts"), "torino.iso", id="ISO"),
-        pytest.param(DEBIAN_CLOUD.splitlines(), "torino.img", id="first cloud"),
     ],
 )
 def test_readme_commands_produce_an_installer_image(
@@ -125,12 +126,14 @@ def test_readme_commands_produce_an_installer_image(
     assert Path(image_name).stat().st_size
 
 
-def test_readme_first_cloud_on_el_produces_iso_and_kickstarts(terminal: Terminal) -> None:
-    """Follow the Debian walkthrough with AlmaLinux, and then the README's EL media commands."""
-    before_media = DEBIAN_CLOUD.partition("b2ct usb image")[0].replace("debian-13", "almalinux-9")
-    terminal.run(*before_media.splitlines(), *EL_MEDIA.splitlines())
+def test_readme_first_cloud_on_el_produces_an_iso(terminal: Terminal) -> None:
+    """Take the first two steps with the README's list, AlmaLinux and no USB key."""
+    Path("servers.csv").write_text(first_cloud_block("text"))
+    (release_option,) = re.findall(r"\*\*EL:\*\* add `(.*?)`", README)
+    (build_iso,) = re.findall(r"\*\*No USB key:\*\* `(.*?)`", README)
+    answers = "--subnet 10.20.0.0/24 --gateway 10.20.0.1"
+    terminal.run(f"{first_cloud_commands()[0]} {release_option} {answers}", build_iso)
     assert Path("torino.iso").stat().st_size
-    assert list(Path("kickstarts").glob("*.ks"))
 
 
 def test_plain_inventory_commands_work_with_b2ct_installed(terminal: Terminal) -> None:
