@@ -79,6 +79,7 @@ def open_rehearsal(
     folder = lab_folder(loaded.path, loaded.site.site.name)
     lab = Lab.at(folder)
     if lab is None:
+        loaded.refuse_install_faults()
         # A run that was killed while it created the lab may have left a part of it.
         shutil.rmtree(folder, ignore_errors=True)
         settings = read_settings(loaded.path)

@@ -210,6 +210,17 @@ def test_a_site_without_debian_is_refused(tmp_path: Path, monkeypatch: pytest.Mo
     assert "no node of site lab has Debian" in result.output
 
 
+def test_what_the_media_commands_refuse_is_not_rehearsed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setattr("b2ct.lab.rehearse.create_servers", None)  # no build can begin
+    (tmp_path / "site.yml").write_text(SITE.replace("  dns:", "  timezone: Asia/Saigon\n  dns:"))
+    result = CliRunner().invoke(main, ["rehearse", str(tmp_path), "--until", "install"])
+    assert result.exit_code == 2
+    assert "write Asia/Ho_Chi_Minh" in result.output
+
+
 def test_vm_gets_every_disk_that_its_installer_expects(tmp_path: Path) -> None:
     """The VM gets two system disks, three for RAID 5, and one more.
 
