@@ -24,14 +24,18 @@ INSIDE_APT_ARCHIVE: Final = (
 )
 INSIDE_DNF_REPOSITORY: Final = r"/repodata(/[^/]*)?"
 _INSIDE_EL_RELEASE: Final = (
-    r"/(?i:BaseOS|AppStream|CRB|PowerTools|HighAvailability|ResilientStorage)(/.*)?"
+    r"/(?i:BaseOS|AppStream|CRB|PowerTools|HighAvailability|ResilientStorage)"
+    r"(/(x86_64\w*|aarch64|source|os|Packages|repodata)(/.*)?)?"
     r"|/(os|updates|extras|isos)(/x86_64(/.*)?)?|/x86_64/(os|kickstart)(/.*)?"
     rf"|/images/(pxeboot(/.*)?|install\.img)|/Packages|{INSIDE_DNF_REPOSITORY}"
 )
 _INSIDE_OPENNEBULA: Final = r"/[67]\.\d+(\.\d+)*(/(Debian|Ubuntu|AlmaLinux|RedHat|CentOS)(/.*)?)?"
 _INSIDE_CVMFS: Final = rf"/apt({INSIDE_APT_ARCHIVE})?|/yum(/cvmfs(/.*)?)?"
-#: A distribution's folder, perhaps with a release's in it. The group is the major release.
-_EL_FOLDER: Final = re.compile(r"/(?:almalinux|rocky|centos|centos-stream)(?:/(\d+)[-.\w]*)?$")
+#: A distribution's folder, perhaps with a release's in it. The group is the major release; a
+#: longer number is the date of a snapshot.
+_EL_FOLDER: Final = re.compile(
+    r"/(?:almalinux|rocky|centos|centos-stream)(?:/(\d\d?)(?:[-.][-.\w]*)?)?$"
+)
 _INSTALL_MEDIA: Final = re.compile(r"\.(iso|img|repo|rpm|deb)$|/debian-cd(/|$)|/iso-(cd|dvd)$")
 
 

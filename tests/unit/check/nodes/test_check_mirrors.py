@@ -65,10 +65,20 @@ def test_url_without_a_top_folder_is_refused_with_an_example(tmp_path, release, 
 
 
 @pytest.mark.parametrize(
-    ("release", "path"), [("debian-13", "/pool/dists/debian"), ("almalinux-9", "/os/alma/9")]
+    ("release", "path"),
+    [
+        ("debian-13", "/pool/dists/debian"),
+        ("almalinux-9", "/os/alma/9"),
+        ("almalinux-9", "/baseos/almalinux/9"),
+    ],
 )
 def test_folder_above_the_mirror_may_have_any_name(tmp_path, release, path):
     assert mirror_hints(tmp_path, release, f"url: '{SERVER}{path}'") == []
+
+
+@pytest.mark.parametrize("date", ["2026-11-01", "20261101"])
+def test_date_of_a_snapshot_is_not_taken_for_a_release(tmp_path, date):
+    assert mirror_hints(tmp_path, "almalinux-9", f"url: '{SERVER}/almalinux/{date}'") == []
 
 
 def test_mirror_of_security_updates_is_checked(tmp_path):
