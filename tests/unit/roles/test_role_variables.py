@@ -539,6 +539,31 @@ def test_mistakes_that_only_variables_can_have(
     assert message in "\n".join(refusals(with_value(variables_by_host, path, value)))
 
 
+@pytest.mark.parametrize(
+    ("text", "host", "roles"),
+    [
+        (ISCSI_SITE, "node1", ["san"]),
+        (
+            HA_SITE.replace("  address: control\n", "  address: control\n  engine: pacemaker\n"),
+            "control1",
+            ["drbd", "pair_pacemaker"],
+        ),
+    ],
+    ids=["gfs2", "pair"],
+)
+def test_hosts_that_pacemaker_fences_need_not_be_in_fence_nodes(
+    text: str, host: str, roles: list[str], tmp_path: Path
+) -> None:
+    """All hosts see other hosts' fence_nodes, but only the cluster's play has cluster_fencing."""
+    variables_by_host = derived_variables(site_file(tmp_path, text))
+    variables_by_host[host] |= {
+        "fence_nodes": {"other": [{"agent": "fence_xvm", "level": 1, "options": {}}]},
+        "cluster_fencing": {},
+    }
+    for role in roles:
+        assert wrong_variables(role, FakeHost(host, variables_by_host)) == []
+
+
 def test_a_fault_does_not_stop_the_deployment_of_a_site(tmp_path: Path) -> None:
     """`b2ct check` reports it, but a running site must stay manageable."""
     text = ISCSI_SITE.replace(BMC, f"{BMC}, delay: 5s")

@@ -98,7 +98,9 @@ PACEMAKER_FORMS: Final[dict[str, Form]] = {
 
 def check_drbd(check: Check) -> None:
     """Apply the rules about the two nodes and the replicated volumes."""
-    _check_nodes(check, "drbd_nodes")
+    hosts = _check_nodes(check, "drbd_nodes")
+    if check["drbd_engine"] == "heartbeat":
+        _check_in_fence_nodes(check, hosts)
     check.distinct("drbd_nodes", "address")
     for key in ("name", "minor", "port", "disk"):
         check.distinct("drbd_resources", key)
@@ -126,6 +128,8 @@ def check_pacemaker(check: Check) -> None:
 def _check_pair(check: Check, role: str) -> None:
     nodes, volumes, units = f"{role}_nodes", f"{role}_volumes", f"{role}_units"
     hosts = _check_nodes(check, nodes)
+    if role == "pair_heartbeat":
+        _check_in_fence_nodes(check, hosts)
     members = check["cluster_members"]
     if role == "pair_heartbeat" or len(members) > 2:  # otherwise, they are the pair's own cluster
         for host in hosts:
@@ -168,10 +172,15 @@ def _check_nodes(check: Check, variable: str) -> list[str]:
     return known_hosts
 
 
+def _check_in_fence_nodes(check: Check, hosts: list[str]) -> None:
+    """Check that Heartbeat can fence the hosts. The role ``cluster`` checks that for Pacemaker."""
+    for host in hosts:
+        if check["fence_nodes"] and host not in check["fence_nodes"]:
+            check.refuse(("fence_nodes",), rules.no_fencing(host), "add its BMC")
+
+
 def _check_power_off(check: Check, host: str) -> None:
-    """Check that a node of the pair has fence devices, and that they cut its power."""
-    if check["fence_nodes"] and host not in check["fence_nodes"]:
-        check.refuse(("fence_nodes",), rules.no_fencing(host), "add its BMC")
+    """Check that the fence devices of a node of the pair cut its power."""
     for variable in ("fence_nodes", "cluster_fencing"):
         for position, device in enumerate(check[variable].get(host, ())):
             path = (variable, host, position)

@@ -137,14 +137,18 @@ def _check_members(check: Check) -> None:
     members = check["san_members"]
     check.add(("san_members",), repeated(members))
     check.includes_this_host("san_members", members)
-    devices = {**check["fence_nodes"], **check["cluster_fencing"]}
+    devices = check["cluster_fencing"]
+    variables = "cluster_fencing"
+    if check["san_driver"] != "gfs2":  # only Pacemaker can free the locks of GFS2
+        devices = {**check["fence_nodes"], **devices}
+        variables += " or fence_nodes"
     for position, name in enumerate(members):
         path = ("san_members", position)
         if name in members[:position]:
             continue
         check.known_host(path, name)
         if devices and name in check.host.inventory and not devices.get(name):
-            hint = "add its fence device to cluster_fencing or fence_nodes"
+            hint = f"add its fence device to {variables}"
             check.refuse(path, cluster_rules.no_fencing(name, "san"), hint)
 
 
