@@ -1,5 +1,5 @@
 ---
-# b2ct's installer wrote the file of a site's node. That of a plain inventory's host may be the admin's own.
+# A site's node has the entries of site.yml. The file of a plain inventory's host may be the admin's own.
 - name: Protect the admin's own host entries
   when: not __base_of_site and (base_fqdn != '' or __base_lines_of_hosts | length > 0)
   block:
@@ -20,7 +20,8 @@
         # Only the role's template has this line. In its own file, an entry that leaves base_hosts is meant to go.
         __base_own_line: "::1 localhost localhost.localdomain ip6-localhost ip6-loopback"
         __base_old_text: "{{ __base_old_hosts.content | default('') | b64decode }}"
-        __base_names_of_line: '(?m)^[ \t]*[^#\s]+[ \t]+([^#\n]*)'
+        # On Debian, 127.0.1.1 has the host's own name, or one that it once had.
+        __base_names_of_line: '(?m)^[ \t]*(?!127\.0\.1\.1\s)[^#\s]+[ \t]+([^#\n]*)'
         __base_old_names: "{{ (__base_old_text | regex_findall(__base_names_of_line) | join(' ')).split() }}"
         __base_own_names: >-
           {{ [inventory_hostname, base_hostname, base_fqdn, ansible_facts['nodename'] | default('')] | select | map('split', '.') | map('first') | list }}

@@ -1,7 +1,6 @@
 ---
-# b2ct installed a site's node. A plain inventory's host may have the admin's own rules.
+# A host that b2ct has not installed may have the admin's own rules.
 - name: Protect the admin's own rules
-  when: not __base_of_site
   block:
     - name: Read nftables' rules
       ansible.builtin.slurp:
