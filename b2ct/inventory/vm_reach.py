@@ -172,15 +172,16 @@ def _ipv6_leases(site: Site) -> Iterator[IPv6Network]:
 
 def is_for_vms(site: Site, ports: Ports) -> bool:
     """Return whether a node's service is public, is meant for VMs, or admits some explicitly."""
-    is_public = not ports.sources
-    return is_public or ports.name in _GUEST_SERVICES or _admits_vms(site, tuple(ports.sources))
+    if not ports.sources or ports.name in _GUEST_SERVICES:
+        return True
+    return any(_admits_vms(site, source) for source in ports.sources)
 
 
 @cache_per_site
-def _admits_vms(site: Site, sources: tuple[str, ...]) -> bool:
-    """Return whether VMs are among the sources, which are often the addresses of all nodes."""
-    subnets = [_subnet_of(source) for source in sources if source not in site.service_subnets]
-    return any(subnet and any(map(subnet.overlaps, _leases(site))) for subnet in subnets)
+def _admits_vms(site: Site, source: str) -> bool:
+    """Return whether a source includes VMs. Each hypervisor has all the others as its sources."""
+    subnet = None if source in site.service_subnets else _subnet_of(source)
+    return subnet is not None and any(map(subnet.overlaps, _leases(site)))
 
 
 @cache_per_site
