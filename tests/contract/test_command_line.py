@@ -274,6 +274,8 @@ SHOWN_BY = {
     "b2ct/media/debian.py": "usb image",
     "b2ct/media/": MEDIA_COMMANDS,
     "b2ct/new/": "new",
+    "b2ct/maintain/installed.py": "new",
+    "b2ct/discover/new_site.py": "new",
     "b2ct/maintain/backups/dumps.py": "restore, database restore",
     "b2ct/commands/_discover": "discover",
     "b2ct/support_bundle/": "support-bundle",
