@@ -12,7 +12,8 @@ _TWO_ALPHABET_KEYMAPS: Final = {
     "bg": "bg_bds-utf8", "bg-phonetic": "bg_pho-utf8", "by": "by", "gr": "gr", "kz": "kazakh",
     "mk": "mk-utf", "ru": "ru", "ua": "ua-utf",
 }  # fmt: skip
-#: CentOS 6 has only kbd's own names, and no keymaps that are made from XKB's layouts.
+#: CentOS 6 has only kbd's own names, and no keymaps that are made from XKB's layouts. The
+#: pairs are from kbd-model-map, too.
 _EL6_KEYMAPS: Final = {
     **{name: name for name in ("de", "dk", "es", "fi", "fr", "hu", "ie", "it", "nl", "no", "ro")},
     "be": "be-latin1", "br": "br-abnt2", "ca": "cf", "ch": "sg", "ch-fr": "fr_CH",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
 import zoneinfo
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from b2ct.errors import ProblemsError
 from b2ct.image.recipe import system_recipe
 from b2ct.load import load_site, load_site_to_install
 from b2ct.new.defaults import read_defaults
+from tests.support.project.page_layout import ROOT
 from tests.support.sites.package_sources import installer_texts, site_text_with
 
 
@@ -103,6 +106,29 @@ def test_debians_console_has_latin_letters(tmp_path, keyboard, settings):
         for name, value in zip(("LAYOUT", "VARIANT", "OPTIONS"), settings, strict=True):
             assert f'XKB{name}="{value}"' in text
     assert system_recipe(site, site.releases[0], services=False).keyboard == settings
+
+
+@pytest.mark.parametrize(
+    ("keyboard", "expected"),
+    [
+        ("ua", 'XKBLAYOUT="us,ua" XKBVARIANT="" XKBOPTIONS="grp:alt_shift_toggle"'),
+        ("de-nodeadkeys", 'XKBLAYOUT="de" XKBVARIANT="nodeadkeys" XKBOPTIONS=""'),
+    ],
+)
+def test_hook_of_the_image_writes_the_keyboard(tmp_path, keyboard, expected):
+    """Run the hook as mmdebstrap does, until it computes the keymap. Its chroot does nothing."""
+    site = load_site(write_site(tmp_path, "debian-13", f"keyboard: {keyboard}"))
+    argv = system_recipe(site, site.releases[0], services=False).command(tmp_path, tmp_path)
+    (hook,) = (word.partition("=")[2] for word in argv if "finish.sh" in word)
+    script = (ROOT / "b2ct/image/hooks/finish.sh").read_text().partition("inside setupcon")[0]
+    (tmp_path / "finish.sh").write_text(script)
+    (tmp_path / "chroot").symlink_to("/bin/true")
+    settings = tmp_path / "etc/default/keyboard"
+    settings.parent.mkdir(parents=True)
+    settings.write_text('XKBLAYOUT="us"\nXKBVARIANT=""\nXKBOPTIONS=""\n')
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOURCE_DATE_EPOCH": "0"}
+    subprocess.run(["sh", "-c", hook, "sh", tmp_path], env=environment, check=True)
+    assert settings.read_text().split() == expected.split()
 
 
 @pytest.mark.parametrize(
