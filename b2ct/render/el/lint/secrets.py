@@ -36,23 +36,38 @@ _SECRET_OPTIONS = {
     "rhsm": {"--activation-key": ("an activation key", _LATER)},
     "realm": {"--one-time-password": ("a one-time password", _LATER)},
 }
+_PIPE_INTO = r"\|\s*(?:sudo +|chroot +\S+ +)?(?:\S*/)?"
+_CHPASSWD = r"chpasswd\b(?!.*\s(?:-e|--encrypted)\b)"
+#: A password that the server draws for itself is not on the medium.
+_NOT_RANDOM = r"^(?!.*(?:openssl rand|/dev/u?random|pwgen|uuidgen))"
 _SCRIPT_SECRET = re.compile(
-    r"\|\s*(?:\S*/)?(?:chpasswd(?!.*\s(?:-e|--encrypted)\b)|passwd\b.*--stdin)"
-    r"|\bchpasswd\b\s*<<|useradd\b.*\s-p\s+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----"
+    rf"{_NOT_RANDOM}.*(?:{_PIPE_INTO}(?:{_CHPASSWD}|passwd\b.*--stdin)|\b{_CHPASSWD}.*<<)"
+    r"|useradd\b[^;&|]*\s-p\s+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----"
 )
 _SCRIPT_FINDING = (
     "a script holds a password or a private key in plaintext",
     "use a hash in rootpw or user, and copy private keys after the installation",
 )
-_URL_PASSWORD = re.compile(r"://[^/\s:]*:[^/\s$][^/\s]*@")
-#: A literal, as opposed to a variable, a hash, a file, or a switch such as ``yes``.
-_LITERAL = r"""['"]?(?!(?:yes|no|true|false|[01])\b|[!*]+(?:[\s'"$]|$)|grub\.pbkdf2)[^\s'"$`/<(-]"""
-#: How scripts pass secrets: in a variable, in an option, or as curl's user.
+_URL_PASSWORD = re.compile(r"(?:://|proxy[= ])[^/\s:]*:[^/\s$][^/\s]*@")
+#: A literal, as opposed to a variable, a hash, a file, a pattern, or a switch such as ``yes``.
+_LITERAL = (
+    r"""['"]?(?!(?:yes|no|true|false|[01])\b|[!*]+(?:[\s'"$)]|$)|\.\*|grub\.pbkdf2)"""
+    r"""[^\s'"$`/<(}-]"""
+)
+_ECHO_LITERAL = rf"\b(?:echo|printf)(?: +-\w+)* +{_LITERAL}(?:[^|$]|\$(?![\w({{]))*"
+_PROMPTING_PROGRAM = r"(?:passwd|kinit|realm join|adcli join|cryptsetup|clevis luks bind)\b"
+#: How scripts pass secrets: in a variable, in an option, or on a program's standard input.
 _LITERAL_SECRET = re.compile(
     rf"(?:password|passwd|passphrase|[_\s]pass|^pass|secret|token|activation-?key)={_LITERAL}"
     rf"|\s--(?:password|passphrase|token|activation-?key) +{_LITERAL}"
     rf"|\bcurl\b.*\s(?:-u|--user)[ =]?[^\s:]+:{_LITERAL}"
-    rf"|\brootpw(?: +--(?:plaintext|lock|allow-ssh))* +{_LITERAL}\S*(?:\s*$|\s+[>#]|\s+--plain)",
+    rf"|(?:\bsshpass +-p *|\bipa-client-install\b.*\s-w +|\bnet ads\b.*%|authtok *= *){_LITERAL}"
+    rf"|\bopenssl passwd(?: +-salt +\S+| +-(?!salt |in )\S+)* +(?![|>;&]){_LITERAL}"
+    rf"|\bAuthorization: *(?:Bearer|Basic|token) +{_LITERAL}"
+    rf"|{_ECHO_LITERAL}{_PIPE_INTO}{_PROMPTING_PROGRAM}"
+    rf"|\b{_PROMPTING_PROGRAM}.*<<< *{_LITERAL}"
+    r"|(?:^|['\"#]|\becho )\s*"
+    rf"rootpw(?: +--(?:plaintext|lock|allow-ssh))* +{_LITERAL}\S*(?:\s*$|\s+[>#]|\s+--plain)",
     re.IGNORECASE,
 )
 
