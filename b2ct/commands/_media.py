@@ -161,18 +161,24 @@ def print_new_medium(medium: FinishedMedium, *, as_json: bool) -> None:
 def _erase_lines(nodes: Sequence[ResolvedNode]) -> Iterator[str]:
     """Yield what a medium may erase on these nodes, and how to allow disks that are not blank."""
     disks: dict[Erase, list[str]] = {}
+    blank_settings = set()
     for node in nodes:
         for group in node.groups:
             if group.disk:
                 name = f"{node.name} (disks: {group.key})" if group.key else node.name
                 disks.setdefault(group.disk.erase, []).append(name)
+                if group.disk.erase is Erase.BLANK:
+                    blank_settings.add(f"disks.{group.key}:" if group.key else "disk:")
     for erase, content in _ERASED_CONTENT.items():
         if erase in disks:
             yield f"erases without asking {content} of {', '.join(disks[erase])} (erase: {erase})"
+    if keepers := [node.name for node in nodes if any(group.kept for group in node.groups)]:
+        yield f"keeps the volumes with keep: true of {', '.join(keepers)}"
     if Erase.BLANK in disks:
         scope = f" of {', '.join(disks[Erase.BLANK])}" if len(disks) > 1 else ""
         yield f"uses only blank disks{scope}: at a disk with data, it stops and erases nothing"
-        yield "  to allow used disks, write erase: anything below disk: in site.yml, and rebuild"
+        places = " or ".join(sorted(blank_settings))
+        yield f"  to allow used disks, write erase: anything below {places} in site.yml and rebuild"
 
 
 def _node_names_by_release(nodes: Sequence[ResolvedNode]) -> dict[Release, str]:

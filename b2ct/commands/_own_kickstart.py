@@ -68,7 +68,8 @@ def build_kickstart_medium(
     with ProgressPrinter(as_json=as_json) as progress:
         medium = make_kickstart_medium(request, output, progress)
     start = (
-        f"starts it after {UNATTENDED_TIMEOUT_S} seconds on ANY server that boots it"
+        f"starts it after {UNATTENDED_TIMEOUT_S} seconds on ANY server that boots it, each time:"
+        " remove it before you switch the server on again"
         if request.is_unattended
         else "waits in its boot menu until you press Enter (--unattended starts by itself)"
     )

@@ -36,6 +36,13 @@ _TREE_RELEASE = re.compile(
     r"|(?P<stream>\d+)-stream/)",
     re.MULTILINE,
 )
+#: The major release in the URL of any other tree or mirror list, such as ``/7.9.2009/os``.
+_TREE_MAJOR = re.compile(
+    r"^\s*url\s[^#\n]*?/([6-9]|10)(?:\.\d+)*(?:-stream)?/(?:baseos|os)\b",
+    re.MULTILINE | re.IGNORECASE,
+)
+#: Anaconda writes this comment, which often stays when the file is adapted to a later release.
+_VERSION_COMMENT = re.compile(r"^#version=RHEL(\d+)", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -161,14 +168,23 @@ def _major_release(base: VerifiedBase, medium: Medium) -> int:
 
 
 def _require_major(request: KickstartRequest, text: str, major: int) -> None:
-    """Raise if the kickstart's install tree, or ``--release``, is of another major release."""
-    claims = {
-        f"the url in {request.file}": _tree_release(text),
-        "--release": _EL_RELEASES.get(request.release or ""),
-    }
-    for source, release in claims.items():
-        if release is not None and release.major != major:
+    """Raise if the kickstart or ``--release`` is for another major release than the base."""
+    tree_release = _tree_release(text)
+    tree_major = tree_release.major if tree_release else _number_in(text, _TREE_MAJOR)
+    claims = {f"the url in {request.file}": tree_major}
+    if release := _EL_RELEASES.get(request.release or ""):
+        claims["--release"] = release.major
+    if not (request.base or request.release or tree_major):
+        claims[f"#version in {request.file}"] = _number_in(text, _VERSION_COMMENT)
+    for source, claimed in claims.items():
+        if claimed not in (None, major):
             raise B2ctError(
-                f"{source} is for {release.title}, but the base is Enterprise Linux {major}",
-                f"use --base {release.base_id}, or change {source}",
+                f"{source} is for Enterprise Linux {claimed}, but the base is for {major}",
+                f"name a boot ISO of release {claimed} with --base (b2ct base list shows them),"
+                f" or change {source}",
             )
+
+
+def _number_in(text: str, pattern: re.Pattern[str]) -> int | None:
+    match = pattern.search(text)
+    return int(match[1]) if match else None

@@ -23,6 +23,10 @@ _PRESEED_LINE = re.compile(r"^d-i\s+\S+/", re.MULTILINE)
 _INCLUDE = re.compile(r"\s*(?P<directive>%include|%ksappend)\s+['\"]?(?P<source>[^\s'\"]+)")
 _URL = re.compile(r"(?:https?|ftp)://")
 _SERIAL_CONSOLE = re.compile(r"ttyS\d+(?:,\d+[noe]?[5-8]?r?)?")
+#: Where Anaconda mounts its source; an anaconda-ks.cfg names the DVD's AppStream there.
+_MOUNTED_SOURCE = re.compile(r"file:///run/install/(?:repo|sources)\b")
+#: Commands that mount a source other than the medium.
+_MOUNTING_COMMANDS = ("harddrive", "nfs")
 _STOP_COMMANDS = ("halt", "poweroff", "shutdown")
 
 
@@ -100,7 +104,8 @@ def validate_kickstart(file: Path, text: str, target: Target) -> OwnKickstart:
         further_findings = [
             *_line_ends(handler, text),
             *_missing_includes(includes, pre_scripts),
-            *_unfit_commands(reading, target, last_include=max(includes, default=0)),
+            *_missing_packages(reading, target),
+            *_restart(reading, target, last_include=max(includes, default=0)),
             *(own_disks.usb_key_problems(handler, pre_scripts) if target.is_usb_key else ()),
         ]
         if not reading.commands and not includes:
@@ -113,7 +118,7 @@ def validate_kickstart(file: Path, text: str, target: Target) -> OwnKickstart:
         Note(str(file), line, "the installer gets this part later, so it is not validated")
         for line in includes
     ]
-    erases = own_disks.erased_disks(handler, has_hidden_steps=bool(includes or handler.scripts))
+    erases = own_disks.erased_disks(handler, has_includes=bool(includes))
     return OwnKickstart(tuple(erases), tuple(sorted(notes)), _serial_console(handler))
 
 
@@ -159,16 +164,30 @@ def _missing_includes(includes: dict[int, re.Match[str]], pre_scripts: str) -> F
             )
 
 
-def _unfit_commands(reading: Reading, target: Target, *, last_include: int) -> Findings:
-    """Yield a finding for a package source or an ending that does not suit the medium."""
+def _missing_packages(reading: Reading, target: Target) -> Findings:
+    """Yield a finding for each line that expects a DVD's packages on a medium without them."""
+    if target.has_packages and not target.is_usb_key:
+        return
+    with_dvd = "or use b2ct iso build with the DVD as --base"
+    names = {words[0] for words in reading.commands.values()}
+    for number, words in reading.commands.items():
+        if words[0] == "cdrom":
+            yield (
+                number,
+                "cdrom installs the packages of a DVD, but this medium is not one",
+                f"write url --url=https://MIRROR/…/BaseOS/x86_64/os/, {with_dvd}",
+            )
+        elif any(map(_MOUNTED_SOURCE.search, words)) and names.isdisjoint(_MOUNTING_COMMANDS):
+            yield (
+                number,
+                "this repository is on a DVD, but this medium is not one",
+                f"write the address of a mirror in place of file://…, {with_dvd}",
+            )
+
+
+def _restart(reading: Reading, target: Target, *, last_include: int) -> Findings:
+    """Yield a finding if an unattended installation may end with a restart."""
     line_by_command = {words[0]: number for number, words in reading.commands.items()}
-    if "cdrom" in line_by_command and (target.is_usb_key or not target.has_packages):
-        yield (
-            line_by_command["cdrom"],
-            "cdrom installs the packages of a DVD, but this medium is not one",
-            "write url --url=https://MIRROR/…/BaseOS/x86_64/os/, or use b2ct iso build with the"
-            " DVD as --base",
-        )
     # The last of these commands counts, and an included file may have another one.
     last_restart = max(line_by_command.get("reboot", 0), last_include)
     last_stop = max(line_by_command.get(name, 0) for name in _STOP_COMMANDS)
@@ -176,7 +195,7 @@ def _unfit_commands(reading: Reading, target: Target, *, last_include: int) -> F
         yield (
             last_restart,
             "with --unattended, a server that restarts from the medium is erased again",
-            "end with poweroff in place of reboot, or leave out --unattended",
+            "write poweroff as the file's last line, or leave out --unattended",
         )
 
 

@@ -23,7 +23,7 @@ _USB_KEY_NAMES = (
 _KERNEL_NAME = re.compile(r"(?:/dev/)?sd[a-z]+")
 
 
-def erased_disks(handler: Handler, *, has_hidden_steps: bool) -> Iterator[str]:
+def erased_disks(handler: Handler, *, has_includes: bool) -> Iterator[str]:
     """Yield a sentence for each way in which a kickstart destroys data."""
     clearpart = handler.clearpart
     usable_disks = ", ".join(handler.ignoredisk.onlyuse) or "EVERY disk"
@@ -40,11 +40,14 @@ def erased_disks(handler: Handler, *, has_hidden_steps: bool) -> Iterator[str]:
     if volumes := ", ".join(_reformatted_volumes(handler)):
         losses.append(f"the existing volumes {volumes}")
     yield from (f"erases without asking {loss}" for loss in losses)
+    if not losses and has_includes:
+        yield "may erase EVERY disk: its included files decide, and b2ct cannot see them"
+        return
     if not losses:
         yield "has no command that erases a disk"
     if any(map(_KERNEL_NAME.fullmatch, [*clearpart.drives, *handler.ignoredisk.onlyuse])):
         yield "a name such as sda may mean another disk at each boot; /dev/disk/by-id does not"
-    if has_hidden_steps:
+    if has_includes or handler.scripts:
         yield "its scripts and included files may erase more"
 
 
@@ -66,10 +69,7 @@ def usb_key_problems(handler: Handler, pre_scripts: str) -> Findings:
     (``_mark_protected_devices`` in pyanaconda/modules/storage/devicetree/model.py).
     """
     ignoredisk = handler.ignoredisk
-    hint = (
-        "name the server's disk with ignoredisk --only-use=DISK, or write"
-        f" ignoredisk --drives={_ALL_USB_DISKS}"
-    )
+    hint = "name the server's disk with ignoredisk --only-use=DISK"
     if any(map(_is_pattern_for_usb_key, ignoredisk.onlyuse)):
         yield ignoredisk.lineno, "this pattern also matches the USB key", hint
     excludes_usb = any("usb" in name and "*" in name for name in ignoredisk.ignoredisk)
@@ -82,6 +82,9 @@ def usb_key_problems(handler: Handler, pre_scripts: str) -> Findings:
     if "reqpart" in handler.commands and handler.reqpart.reqpart:
         lines.append(handler.reqpart.lineno)
     if lines:
+        # A second ignoredisk line replaces the first, so the remedy must repeat its disks.
+        ignored_disks = ",".join([*ignoredisk.ignoredisk, _ALL_USB_DISKS])
+        hint += f", or write ignoredisk --drives={ignored_disks}"
         yield min(lines), "this may put partitions on any disk, the USB key included", hint
 
 

@@ -102,7 +102,8 @@ def test_no_menu_of_an_iso_starts_the_kickstart_by_itself(kickstart, style):
 @pytest.mark.parametrize("unattended", [False, True])
 def test_usb_key_starts_by_itself_only_if_unattended(kickstart, unattended):
     kickstart.write_text(OWN_KICKSTART.replace("reboot", "poweroff"))
-    b2ct("usb", "image", "--kickstart", "own.ks", *["--unattended"] * unattended)
+    output = b2ct("usb", "image", "--kickstart", "own.ks", *["--unattended"] * unattended)
+    assert ("remove it before you switch the server on again" in output) == unattended
     for path in ("/syslinux/syslinux.cfg", "/EFI/BOOT/grub.cfg"):
         run_program(["mcopy", "-n", "-i", "own.img@@1M", f"::{path}", "menu"], {})
         assert bool(COUNTDOWN.search(Path("menu").read_text())) == unattended
@@ -113,6 +114,27 @@ def test_kickstart_is_validated_for_the_release_of_the_iso(kickstart):
     b2ct("iso", "build", "--kickstart", "own.ks", "--base", trusted("el7"))
     output = b2ct("iso", "build", "--kickstart", "own.ks", "--base", trusted("el10"), code=2)
     assert "own.ks:1: " in output
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "url --url=http://vault.centos.org/7.9.2009/os/x86_64/",
+        "url --url=https://example.org/centos/8-stream/BaseOS/x86_64/os/",
+        "url --url=https://example.org/rhel/8.10/BaseOS/x86_64/os/",
+        "url --mirrorlist=https://mirrors.almalinux.org/mirrorlist/8/baseos",
+        "#version=RHEL8\nurl --url=https://example.org/tree/",
+    ],
+)
+def test_only_stored_iso_is_not_taken_for_another_release(kickstart, source):
+    trusted("el9")
+    kickstart.write_text(re.sub(r"url .*", source, OWN_KICKSTART))
+    assert "--base" in b2ct("iso", "build", "--kickstart", "own.ks", code=2)
+
+
+def test_named_base_outweighs_an_old_version_comment(kickstart):
+    kickstart.write_text(f"#version=RHEL8\n{ANY_RELEASE}")
+    b2ct("iso", "build", "--kickstart", "own.ks", "--base", "almalinux-9")
 
 
 def test_problems_are_found_before_the_download(kickstart):
@@ -137,7 +159,7 @@ def test_site_only_chooses_the_base(kickstart):
         ("iso build --kickstart own.ks --base debian-13", "whose installer reads no kickstart"),
         ("usb image --kickstart own.ks --base debian-12-netboot", "reads no kickstart"),
         ("usb image --kickstart own.ks --release debian-13", "reads no kickstart"),
-        ("iso build --kickstart own.ks --base rocky-8", "the url in own.ks is for AlmaLinux 9"),
+        ("iso build --kickstart own.ks --base rocky-8", "own.ks is for Enterprise Linux 9"),
         ("iso build --kickstart own.ks --base almalinux-9 --release rocky-10", "--release is for"),
         ("iso build --kickstart own.ks --base almalinux9", "almalinux-9"),
         ("iso build --kickstart any.ks", "name the installer: --base almalinux-9"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -210,6 +211,20 @@ def test_medium_names_the_disks_that_it_may_erase(b2ct, site_file):
     output = b2ct("iso", "build", "torino")
     assert "erases without asking everything on the disks of hv1 (erase: anything)" in output
     assert "uses only blank disks of front:" in output
+
+
+def test_medium_tells_the_truth_about_kept_volumes_and_further_disks(b2ct, site_file):
+    storage = """\
+    disk: {rule: {min_size: 400GB, max_size: 1TB}, erase: anything}
+    disks: {data: {rule: {min_size: 2TB}}}
+    volumes:
+      root: {size: 200GiB, mount: /}
+      data: {size: rest, mount: /data, disk: data, keep: true}
+"""
+    site_file.write_text(re.sub(r"    disk: .*\n    volumes: .*\n", storage, SITE_TEXT))
+    output = b2ct("iso", "build", "torino")
+    assert "keeps the volumes with keep: true of front, hv1" in output
+    assert "write erase: anything below disks.data: in" in output
 
 
 def test_download_that_fails_its_checksum_builds_nothing(b2ct, web):

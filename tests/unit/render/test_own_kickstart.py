@@ -17,6 +17,8 @@ HASH = "$6$salt$" + "a" * 86
 #: The number of the first line that is appended to the kickstart.
 ADDED = OWN_KICKSTART.count("\n") + 1
 ONLY_USE = "ignoredisk --only-use=sda"
+#: As in the anaconda-ks.cfg of a server that was installed from a DVD.
+DVD_APPSTREAM = "file:///run/install/sources/mount-0000-cdrom/AppStream"
 
 
 def validate(text, target=USB_KEY):
@@ -55,7 +57,23 @@ def only_problem(text, target=USB_KEY):
         ("%post\ncurl -u ada:hunter2 https://example.org\n%end", 1, "remove it"),
         ("%post\nexport DB_PASSWORD='hunter2'\n%end", 1, "remove it"),
         ("%post\nipa-client-install --password hunter2\n%end", 1, "remove it"),
+        ("%post\necho root:hunter2 | chroot /mnt/sysimage chpasswd\n%end", 1, "use a hash"),
+        ("%post\nchpasswd -c SHA512 <<EOF\nroot:hunter2\nEOF\n%end", 1, "use a hash"),
+        ("%post\npasswd --stdin root <<< hunter2\n%end", 1, "remove it"),
+        ("%post\necho -e 'hunter2\\nhunter2' | passwd root\n%end", 1, "remove it"),
+        ("%post\nusermod -p $(openssl passwd -6 hunter2) root\n%end", 1, "remove it"),
+        ("%post\necho hunter2 | realm join -U ada example.org\n%end", 1, "remove it"),
+        ("%post\necho 'hunter2$' | kinit ada\n%end", 1, "remove it"),
+        ("%post\nnet ads join -U ada%hunter2\n%end", 1, "remove it"),
+        ("%post\nipa-client-install -U -p ada -w hunter2\n%end", 1, "remove it"),
+        ("%post\necho 'ldap_default_authtok = hunter2' >>sssd.conf\n%end", 1, "remove it"),
+        ("%post\nsshpass -p hunter2 scp example.org:a .\n%end", 1, "remove it"),
+        ("%post\necho -n hunter2 | cryptsetup luksAddKey /dev/sda2 key\n%end", 1, "remove it"),
+        ("%post\nclevis luks bind -k - -d /dev/sda2 tpm2 {} <<<'hunter2'\n%end", 1, "remove it"),
+        ("%post\ncurl -H 'Authorization: Bearer hunter2' example.org\n%end", 1, "remove it"),
+        ("repo --name=a --baseurl=http://a/ --proxy=ada:hunter2@b:3128", 0, "USER:PASSWORD@"),
         ('%pre\necho "rootpw hunter2" >/tmp/a\n%end', 1, "remove it"),
+        ("%pre\necho rootpw hunter2 >/tmp/a\n%end", 1, "remove it"),
         ('%pre\necho "part / --passphrase=hunter2" >/tmp/a\n%end', 1, "remove it"),
     ],
 )
@@ -81,6 +99,14 @@ def test_plaintext_secret_is_refused_and_not_repeated(added, offset, remedy):
         f"%post\necho 'root:{HASH}' | chpasswd -e\n%end",
         '%post\nPASSWORD=$(cat /dev/ttyS1)\njoin --password "$PASSWORD" --token=/etc/a\n%end',
         "%post\necho 'PermitRootLogin prohibit-password' >>/etc/ssh/sshd_config\n%end",
+        '%post\necho "root:$(openssl rand -base64 32)" | chpasswd\n%end',
+        "%post\nhead -c 30 /dev/urandom | base64 | passwd --stdin root\n%end",
+        "%post\nuseradd ada && mkdir -p data\n%end",
+        "%post\nsed -i 's/^password=.*//' /etc/a\n%end",
+        "%pre\ncase $word in token=*) value=${word#token=} ;; esac\n%end",
+        "%post\necho YES | cryptsetup luksFormat /dev/sdb key\necho a || passwd -l root\n%end",
+        "%post\nopenssl passwd -6 -salt abc -stdin </dev/ttyS1\n%end",
+        "# Change the rootpw below",
         "%addon com_redhat_kdump --disable\n%end",
         "%pre\necho skipx >/tmp/part\n%end\n%include /tmp/part",
         "%include https://example.org/common.ks",
@@ -101,6 +127,8 @@ def test_sound_kickstart_is_accepted(added):
         ("%ksappend https://example.org/common.ks", "before it has a network"),
         ("%post\r\ntrue\r\n%end", "Windows line ends"),
         ("cdrom", "this medium is not one"),
+        ("repo --name=AppStream --baseurl=file:///run/install/repo/AppStream", "is not one"),
+        (f"repo --name=AppStream --baseurl={DVD_APPSTREAM}", "this medium is not one"),
     ],
 )
 def test_what_would_stop_the_installer_is_refused_with_its_line(added, message):
@@ -108,6 +136,14 @@ def test_what_would_stop_the_installer_is_refused_with_its_line(added, message):
     problem = only_problem(f"{text}{added}\n", ISO)
     assert problem.line == ADDED
     assert message in problem.message
+
+
+@pytest.mark.parametrize(
+    ("source", "has_packages"), [("cdrom", True), ("nfs --server=example.org --dir=/el9", False)]
+)
+def test_repository_in_the_mounted_source_is_accepted(source, has_packages):
+    text = f"{source}\nrepo --name=AppStream --baseurl={DVD_APPSTREAM}\n"
+    validate(text, replace(ISO, has_packages=has_packages))
 
 
 def test_kickstart_without_commands_is_refused():
@@ -146,7 +182,6 @@ def test_file_that_anaconda_cannot_read_is_refused(tmp_path, content, line, mess
         ("", "part / --size=9000"),
         ("", "reqpart\npart / --size=9000 --ondisk=sda"),
         ("ignoredisk --drives=sdb", "autopart"),
-        ("ignoredisk --only-use=nvme0n1|sd*", "autopart"),
     ],
 )
 def test_layout_that_may_take_the_usb_key_is_refused_only_there(ignoredisk, layout):
@@ -156,6 +191,24 @@ def test_layout_that_may_take_the_usb_key_is_refused_only_there(ignoredisk, layo
     validate(text, ISO)
     working_form = problem.hint.rpartition("write ")[2]
     validate(OWN_KICKSTART.replace(ONLY_USE, working_form).replace("autopart", layout))
+
+
+def test_remedy_for_the_usb_key_still_spares_the_ignored_disks():
+    text = OWN_KICKSTART.replace(ONLY_USE, "ignoredisk --drives=sdb,sdc")
+    working_form = only_problem(text).hint.rpartition("write ")[2]
+    assert "EVERY disk except sdb, sdc, " in validate(f"{text}{working_form}\n").erases[0]
+
+
+def test_remedy_for_a_pattern_allows_no_further_disk():
+    problem = only_problem(OWN_KICKSTART.replace(ONLY_USE, "ignoredisk --only-use=nvme0n1|sd*"))
+    assert "also matches the USB key" in problem.message
+    assert "--drives" not in problem.hint
+
+
+def test_layout_from_pre_is_not_called_harmless():
+    text = "%include /tmp/part\n%pre\necho clearpart --all >/tmp/part\n%end\n"
+    (sentence,) = validate(text, ISO).erases
+    assert "may erase EVERY disk" in sentence
 
 
 @pytest.mark.parametrize(
@@ -176,12 +229,17 @@ def test_admin_is_told_what_is_erased(storage, sentence):
     assert sentence in "|".join(validate(f"text\n{storage}\n", ISO).erases) + "|"
 
 
-@pytest.mark.parametrize(
-    "ending", ["reboot --eject", "poweroff\nreboot", "poweroff\n%include https://example.org/a", ""]
-)
+@pytest.mark.parametrize("ending", ["reboot --eject", "poweroff\nreboot", ""])
 def test_unattended_kickstart_must_not_restart(ending):
     text = OWN_KICKSTART.replace("reboot", ending)
-    assert "end with poweroff" in only_problem(text, replace(ISO, is_unattended=True)).hint
+    assert "write poweroff" in only_problem(text, replace(ISO, is_unattended=True)).hint
+
+
+def test_unattended_kickstart_must_stop_after_its_last_include():
+    text = OWN_KICKSTART.replace("reboot", "poweroff\n%include https://example.org/a")
+    unattended = replace(ISO, is_unattended=True)
+    assert "poweroff as the file's last line" in only_problem(text, unattended).hint
+    validate(f"{text}poweroff\n", unattended)
 
 
 @pytest.mark.parametrize(
