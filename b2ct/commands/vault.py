@@ -15,8 +15,9 @@ from b2ct.commands._editor import run_editor, secret_copy
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import SITE_FILE, VAULT_FILE, Vault, VaultOptions
+from b2ct.load.variable_paths import variable_files
 from b2ct.load.vault import parse_plaintext
-from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted, variable_files
+from b2ct.load.vault_file import VaultFile, check_plaintext, is_encrypted
 from b2ct.load.vault_passwords import VaultKey, editor_setting
 from b2ct.new.vault import initial_vault_text
 from b2ct.new.vault_password import store_password, stored_password_note
@@ -160,8 +161,9 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
     new_key = Vault(VaultOptions(), file, is_new=True, sources=[("", source)]).first_key()
     content = opened.encrypted(plaintext, new_key)
     is_from_program = bool(new) and os.access(source, os.X_OK)
+    password_file = None
     if old_passwords.stored_file and not is_from_program:
-        say(stored_password_note(store_password(new_key.secret.bytes, file.parent)))
+        password_file = store_password(new_key.secret.bytes, file.parent)
     # vault.yml comes last, so that the old password can repeat an interrupted run.
     if file.name == VAULT_FILE:
         old_key = opened.key()
@@ -170,6 +172,8 @@ def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
                 _rekey_variables(other_file, old_key, new_key)
     write_if_unchanged(file, raw, content)
     say(f"encrypted {file} with the new password")
+    if password_file:
+        say(stored_password_note(password_file))
 
 
 def _secret_named(name: str, plaintext: bytes, file: Path) -> str:

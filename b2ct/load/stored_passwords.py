@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from b2ct.load.variable_paths import variable_files
 from b2ct.system.workstation import config_folder
 
 STORE_FOLDER: Final = "vault-passwords"
@@ -50,6 +51,23 @@ def find_password_file(vault_file: Path) -> Path | None:
     return next((file for file in stored_files() if _decrypts(file, ciphertext)), None)
 
 
+def stored_passwords(password_file: Path, folder: Path) -> list[bytes]:
+    """Return the password in ``password_file``, and those that a site's variables need besides.
+
+    They differ after a rekey of one file, or an interrupted one.
+    """
+    files = [password_file]
+    for ciphertext in filter(None, map(_first_ciphertext, variable_files(folder))):
+        if not any(_decrypts(file, ciphertext) for file in files):
+            files += [file for file in stored_files() if _decrypts(file, ciphertext)][:1]
+    return [_read_password(file) for file in files]
+
+
+def _read_password(file: Path) -> bytes:
+    """Return a file's text. Ansible would run it if it is executable, as after a copy from FAT."""
+    return file.read_bytes().strip()
+
+
 def _first_ciphertext(file: Path) -> bytes:
     """Return the first encrypted text in a file; empty if it has none or cannot be read."""
     try:
@@ -65,7 +83,7 @@ def _decrypts(password_file: Path, ciphertext: bytes) -> bool:
     from ansible.parsing.vault import VaultLib, VaultSecret
 
     try:
-        secret = VaultSecret(password_file.read_bytes().strip())
+        secret = VaultSecret(_read_password(password_file))
         VaultLib(secrets=[("default", secret)]).decrypt(ciphertext)
     except (AnsibleError, OSError, ValueError, IndexError):
         return False

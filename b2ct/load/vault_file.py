@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -13,6 +12,7 @@ from typing import Final
 import yaml
 
 from b2ct.errors import B2ctError, ProblemsError
+from b2ct.load.variable_paths import VARIABLE_FOLDERS, variable_files
 from b2ct.load.vault import VAULT_FILE, VAULT_HEADER, parse_plaintext
 from b2ct.load.vault_passwords import Vault, VaultKey, VaultOptions
 from b2ct.load.vault_text import redacted_syntax_problem
@@ -25,7 +25,6 @@ _TAGGED_CIPHERTEXT: Final = re.compile(
     rb"^[^#\n]*!vault\s[^$]{0,200}\$ANSIBLE_VAULT;", re.MULTILINE
 )
 _ANCHOR: Final = re.compile(r"(?:!\S*\s+)?(&\S+\s)")
-_VARIABLE_FOLDERS: Final = frozenset({"group_vars", "host_vars"})
 
 
 @dataclass(frozen=True)
@@ -157,14 +156,6 @@ class VaultFile:
             )
 
 
-def variable_files(folder: Path) -> Iterator[Path]:
-    """Yield the files in a site's group_vars and host_vars, apart from hidden ones."""
-    for subfolder in sorted(_VARIABLE_FOLDERS):
-        for parent, _, names in os.walk(folder / subfolder, followlinks=True):
-            files = (Path(parent, name) for name in sorted(names) if not name.startswith("."))
-            yield from filter(Path.is_file, files)
-
-
 def site_secrets(folder: Path, options: VaultOptions) -> list[str] | None:
     """Return the vault passwords, and all encrypted values of vault.yml, group_vars and host_vars.
 
@@ -202,7 +193,7 @@ def check_plaintext(plaintext: bytes, file: Path) -> None:
             raise ProblemsError(document.problems)
         if not isinstance(document.data, dict | None):
             raise B2ctError("the text is not a mapping of variables", "write 'name: value' lines")
-    elif file.suffix in {".yml", ".yaml", ".json"} or _VARIABLE_FOLDERS & {*file.parts}:
+    elif file.suffix in {".yml", ".yaml", ".json"} or VARIABLE_FOLDERS & {*file.parts}:
         _values(plaintext, file)
 
 

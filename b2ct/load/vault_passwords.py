@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.load.stored_passwords import find_password_file, stored_files
+from b2ct.load.stored_passwords import find_password_file, stored_files, stored_passwords
 
 if TYPE_CHECKING:
     from ansible.parsing.vault import VaultLib
@@ -84,10 +84,10 @@ class Vault:
         if sources is None:
             sources = _password_sources(options)
             self.stored_file = None if sources else find_password_file(file)
-        if self.stored_file:
-            sources = [("", str(self.stored_file))]
         #: Ansible's own pairs of vault ID and secret, in order.
         self.passwords = self._load_passwords(options, sources, is_new=is_new)
+        if self.stored_file:
+            self.passwords = _as_secrets(stored_passwords(self.stored_file, file.parent))
 
     @classmethod
     def of(cls, key: VaultKey, file: Path) -> Vault:
@@ -161,7 +161,6 @@ class Vault:
         from ansible.parsing.dataloader import DataLoader
 
         loader = DataLoader()
-        default_id = str(_setting("DEFAULT_VAULT_IDENTITY") or "default")
         secrets: list[tuple[str, Any]] = []
         for vault_id, source in dict.fromkeys(sources):
             try:
@@ -174,7 +173,7 @@ class Vault:
             except (AnsibleError, OSError, EOFError) as error:
                 self.failures.append(str(error).rstrip("."))
                 continue
-            secrets.append((vault_id or default_id, secret))
+            secrets.append((vault_id or _default_vault_id(), secret))
             loader.set_vault_secrets(secrets)
         return secrets
 
@@ -208,6 +207,16 @@ def _password_sources(options: VaultOptions) -> list[tuple[str, str]]:
     if _setting("DEFAULT_VAULT_PASSWORD_FILE"):
         sources.append(("", _setting("DEFAULT_VAULT_PASSWORD_FILE")))
     return sources
+
+
+def _as_secrets(passwords: Sequence[bytes]) -> list[tuple[str, Any]]:
+    from ansible.parsing.vault import VaultSecret
+
+    return [(_default_vault_id(), VaultSecret(password)) for password in passwords]
+
+
+def _default_vault_id() -> str:
+    return str(_setting("DEFAULT_VAULT_IDENTITY") or "default")
 
 
 def _setting(name: str) -> Any:  # noqa: ANN401 - Ansible is untyped

@@ -25,7 +25,7 @@ def new_site_vault(options: VaultOptions, file: Path) -> Iterator[Vault]:
     """
     if is_password_given(options):
         vault = Vault(options, file, is_new=True)
-        if not vault.has_passwords:
+        if vault.failures:
             raise B2ctError(f"cannot get the vault password: {'; '.join(vault.failures)}")
         yield vault
         return

@@ -14,6 +14,8 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.load import VaultOptions
 from b2ct.load.vault_passwords import Vault
+from b2ct.remote.fleet import select_hosts
+from iso_builder.errors import MediaError
 from tests.support.sites.new_command import REQUIRED_OPTIONS, blank_workstation, run_new
 
 __all__ = ["blank_workstation"]
@@ -114,6 +116,47 @@ def test_rekey_does_not_store_the_password_from_a_program() -> None:
     Path("manager").chmod(0o700)
     assert not b2ct("vault", "rekey", "torino", "--new-vault-password-file", "manager").exit_code
     assert [file.name for file in STORE.iterdir()] == ["torino"]
+
+
+def test_failed_rekey_does_not_name_the_new_password_as_the_vaults(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def write_to_full_disk(*_: object) -> None:
+        raise MediaError("No space left on device")
+
+    new_site()
+    Path("next").write_text("the next password\n")
+    monkeypatch.setattr("b2ct.commands.vault.write_if_unchanged", write_to_full_disk)
+    result = b2ct("vault", "rekey", "torino", "--new-vault-password-file", "next")
+    assert (result.exit_code, "torino-2" in result.output) == (2, False)
+    assert opens("torino")
+
+
+def test_site_works_while_its_files_have_two_stored_passwords() -> None:
+    """A rekey that is killed before vault.yml leaves the same state."""
+    new_site()
+    variables = SITE / "group_vars/all/vault.yml"
+    variables.parent.mkdir(parents=True)
+    variables.write_text("pin: '1234'\n")
+    Path("next").write_text("the next password\n")
+    assert not b2ct("vault", "encrypt", str(variables)).exit_code
+    assert not b2ct("vault", "rekey", str(variables), "--new-vault-password-file", "next").exit_code
+    assert select_hosts(SITE / "site.yml", None, VaultOptions()).hosts
+
+
+def test_password_restored_from_a_fat_drive_is_not_run_as_a_program() -> None:
+    new_site()
+    (STORE / "torino").chmod(0o755)
+    assert opens("torino")
+
+
+def test_mistyped_password_file_does_not_give_a_new_site_another_password(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    Path("other").write_text("of another site\n")
+    monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", "other")
+    result = run_new("torino", *REQUIRED_OPTIONS, "--vault-id", "torino@missing")
+    assert (result.exit_code, SITE.exists()) == (2, False), result.output
 
 
 def test_no_output_replaces_a_stored_password() -> None:
