@@ -15,6 +15,7 @@ from b2ct.inventory.secrets import BMC_PASSWORDS
 from b2ct.load import VAULT_FILE, LoadedSite, Secrets
 from b2ct.model import Erase, ResolvedNode
 from b2ct.remote.connection import Connection
+from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_count
 
@@ -45,6 +46,22 @@ class Target:
         """The URL of the node's BMC."""
         assert self.node.board is not None
         return self.node.board.url
+
+
+def require_new_site(
+    names: Sequence[str], connection_to: Callable[[str], Connection], consents: Consents
+) -> None:
+    """Raise unless all these nodes may be installed although the admin has named none."""
+    connections = [connection_to(name) for name in names]
+    with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
+        probed = list(pool.map(systems.probe_with_any_host_key, connections))
+    running = [name for name, system in zip(names, probed, strict=True) if not system.ssh_error]
+    others = " ".join(name for name in names if name not in running)
+    if running:
+        hint = "name the nodes to install" + (f"; these do not answer: {others}" if others else "")
+        raise B2ctError(f"a system is running on {', '.join(running)}", hint)
+    if consents.reinstall or consents.power_cut:
+        raise B2ctError("a consent must name its nodes", f"add those that you mean: {others}")
 
 
 @contextlib.contextmanager

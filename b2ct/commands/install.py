@@ -10,7 +10,7 @@ from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._site import print_report, site_options
 from b2ct.commands.up import up_command_line
-from b2ct.errors import B2ctError, Interrupted
+from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, load_install_secrets, read_site
 from b2ct.remote.fleet import Login, connection_lookup
 
@@ -54,7 +54,7 @@ def command(
     new system accepts an ssh login. It then ejects the ISO, even after an error or Ctrl-C. The
     installer erases only what erase: in site.yml allows.
 
-    The default is all nodes, but the consent options need the nodes' names.
+    The default is all nodes. You must name them if a node is running, or with a consent option.
 
     No server is touched unless every BMC has a trusted certificate and reports its node's serial
     number or one of its MAC addresses, and no node runs VMs.
@@ -67,7 +67,7 @@ def command(
       b2ct install torino
       b2ct install torino node2 --consent --json
     """
-    from b2ct.bmc.admit import Consents, admitted_targets
+    from b2ct.bmc.admit import Consents, admitted_targets, require_new_site
     from b2ct.bmc.isos import build_isos, check_isos
     from b2ct.bmc.report import InstallOutcome, InstallPlan, ProgressView
     from b2ct.bmc.run import install
@@ -78,12 +78,11 @@ def command(
     loaded = read_site(site)
     loaded.refuse_install_faults()
     selected_nodes = choose_nodes(loaded.site, nodes or None)
-    if (consent or consent_to_power_cut) and not nodes:
-        names = " ".join(node.name for node in selected_nodes)
-        raise B2ctError("a consent must name its nodes", f"add those that you mean: {names}")
     secrets = load_install_secrets(site, loaded.site, vault)
     connection_to = connection_lookup(loaded.path, vault, login)
     consents = Consents(consent, consent_to_power_cut)
+    if not nodes:
+        require_new_site([node.name for node in selected_nodes], connection_to, consents)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, selected_nodes)
         warn_of_unfinished_work(loaded, connection_to)

@@ -87,12 +87,21 @@ def test_erasing_needs_both_erase_setting_and_consent_option(bmc_site: BmcSite) 
 
 
 def test_whole_site_is_the_default_but_gets_no_consent(bmc_site: BmcSite) -> None:
-    bmc_site.running("node1")
-    output = bmc_site.refusal()
-    assert "node1: it has a running system" in output
-    assert "node2: its disks would be erased" in output
+    assert "node2" in bmc_site.install("--dry-run").stdout
+    bmc_site.edit("erase: blank", "erase: b2ct")
+    assert "node2: its disks would be erased" in bmc_site.refusal()
     for consent in ALL_CONSENTS:
         assert "a consent must name its nodes" in bmc_site.refusal(consent)
+
+
+@pytest.mark.parametrize("options", [(), ("--consent",)])
+def test_no_hint_leads_to_erasing_a_running_node_that_was_not_named(
+    bmc_site: BmcSite, options: tuple[str, ...]
+) -> None:
+    bmc_site.running("node1")
+    message, _, hint = bmc_site.refusal(*options).partition("hint: ")
+    assert "node1" in message
+    assert ("node1" in hint, "node2" in hint, "--consent" in hint) == (False, True, False)
 
 
 def test_unfinished_operation_is_reported_but_does_not_block_install(bmc_site: BmcSite) -> None:
