@@ -25,10 +25,15 @@ _PROBE_SCRIPT: Final = in_sections(
         # The folders of Anaconda and of debian-installer.
         "installer": "ls -d /run/install /lib/debian-installer.d 2>/dev/null",
         "b2ct": "ls -d /etc/b2ct 2>/dev/null",
+        "ca": "openssl x509 -noout -subject -nameopt multiline,utf8,-esc_msb"
+        " -in /etc/b2ct/tls/ca.pem 2>/dev/null",
+        # A bond gives its members another address.
+        "macs": "cat /sys/class/net/*/address /sys/class/net/*/*/perm_hwaddr 2>/dev/null",
         "end": "",
     }
 )
 _OS_RELEASE_ENTRY: Final = re.compile(r"^(\w+)=[\"']?(.*?)[\"']?$", re.MULTILINE)
+_COMMON_NAME: Final = re.compile(r"commonName *= (.*)")
 _QEMU_PROCESS: Final = re.compile(r"^(?:qemu-kvm.*|qemu-system.*|kvm)$", re.MULTILINE)
 #: SSH options for a system whose host key is not known yet. ssh uses an option's first value.
 _ANY_HOST_KEY: Final = tuple(
@@ -45,7 +50,7 @@ class ProbedSystem:
     """The result of probing a system. ``ssh_error`` says why there was no answer.
 
     ``site``, ``node`` and ``kickstart`` (a SHA256) are empty unless b2ct installed the system.
-    ``state`` is systemd's, such as ``starting``.
+    ``state`` is systemd's, such as ``starting``. ``ca_name`` is that of the site CA that it trusts.
     """
 
     ssh_error: str = ""
@@ -60,6 +65,8 @@ class ProbedSystem:
     state: str = ""
     is_installer: bool = False
     has_b2ct_files: bool = False
+    ca_name: str = ""
+    macs: frozenset[str] = frozenset()
 
 
 def probe_system(connection: Connection) -> ProbedSystem:
@@ -87,6 +94,7 @@ def probe_system(connection: Connection) -> ProbedSystem:
     key_match = re.search(r"SHA256:[A-Za-z0-9+/]+", outputs.get("key", ""))
     vm_count = len(_QEMU_PROCESS.findall(outputs["programs"]))
     host_key = key_match[0] if key_match else ""
+    ca_match = _COMMON_NAME.search(outputs.get("ca", ""))
     return ProbedSystem(
         node=node,
         kickstart=kickstart,
@@ -99,6 +107,8 @@ def probe_system(connection: Connection) -> ProbedSystem:
         state=outputs.get("state", ""),
         is_installer=bool(outputs.get("installer")),
         has_b2ct_files=bool(outputs.get("b2ct")),
+        ca_name=ca_match[1] if ca_match else "",
+        macs=frozenset(outputs.get("macs", "").split()),
     )
 
 

@@ -26,7 +26,6 @@ from b2ct.load import VaultOptions, load_secrets, read_site
 from b2ct.model import Role, Site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Login, Target, connection_lookup, select_hosts
-from b2ct.shared.node.user_text import printable
 from b2ct.text.console import human_time, say, table
 
 if TYPE_CHECKING:
@@ -38,7 +37,12 @@ _TEST_VM_CHECK = "vm.test_machine_starts"
 
 @click.command()
 @site_argument
-@consent_option("Accept unknown host keys, and systems that b2ct has not installed.")
+@consent_option("Accept unknown host keys.")
+@click.option(
+    "--consent-to-take-over",
+    is_flag=True,
+    help="Deploy onto systems that b2ct has not installed, and replace their settings.",
+)
 @timeout_option(60, "How long to wait for the servers.")
 @click.option(
     "--html",
@@ -51,6 +55,7 @@ def command(
     site: Path,
     *,
     consent: bool,
+    consent_to_take_over: bool,
     limit_s: float,
     html: Path | None,
     login: Login,
@@ -63,7 +68,8 @@ def command(
     release. It ends with the web interface's address, how to log in, and the acceptance report.
 
     Unknown SSH host keys, and systems that b2ct has not installed, are listed for one confirmation.
-    A changed host key is refused. Disruptive changes to a running site need b2ct deploy.
+    With only --consent, it waits until such a system is replaced. A changed host key is refused.
+    Disruptive changes to a running site need b2ct deploy.
 
     With --user root, it creates the admins' accounts first, and continues as one of them.
 
@@ -93,10 +99,12 @@ def command(
     prepare_images(loaded, vault, login)
     prepare_rocci(loaded.site, selected)
 
-    servers = _await_servers(loaded.site, targets, limit_s)
+    # With --consent nobody is asked, so an old system must not end the wait.
+    allows_foreign = consent_to_take_over or not consent
+    servers = _await_servers(loaded.site, targets, limit_s, allows_foreign=allows_foreign)
     if any(server.obstacle for server in servers):
         _fail(f"Boot them from the installer, or look at their consoles. Continue with: {rerun}")
-    if not _accept_servers(servers, consent=consent):
+    if not _accept_servers(servers, accepts_keys=consent, accepts_foreign=consent_to_take_over):
         _fail(f"Nothing was changed. When the servers are installed, continue with: {rerun}")
 
     login = lasting_login(loaded, servers, selected.connection_to, vault, login)
@@ -146,12 +154,14 @@ def _report_file(site: Site, html: Path | None) -> Path:
     return file
 
 
-def _await_servers(site: Site, targets: Sequence[Target], limit_s: float) -> list[Server]:
+def _await_servers(
+    site: Site, targets: Sequence[Target], limit_s: float, *, allows_foreign: bool
+) -> list[Server]:
     """Wait for the servers, and print those that are still missing when the time is up."""
     from b2ct.maintain.arrival import format_obstacles, wait_for_servers
 
     say("Looking for the servers. You can interrupt with Ctrl-C, and run this again.")
-    servers = wait_for_servers(site, targets, limit_s)
+    servers = wait_for_servers(site, targets, limit_s, allows_foreign=allows_foreign)
     if obstacles := {server.target.name: server.obstacle for server in servers if server.obstacle}:
         say(
             f"These servers are not ready after {human_time(limit_s)}:{format_obstacles(obstacles)}"
@@ -159,7 +169,9 @@ def _await_servers(site: Site, targets: Sequence[Target], limit_s: float) -> lis
     return servers
 
 
-def _accept_servers(servers: Sequence[Server], *, consent: bool) -> bool:
+def _accept_servers(
+    servers: Sequence[Server], *, accepts_keys: bool, accepts_foreign: bool
+) -> bool:
     """List unknown host keys and foreign systems; store the keys if the admin agrees."""
     from b2ct.maintain.arrival import unknown_host_keys
 
@@ -169,7 +181,7 @@ def _accept_servers(servers: Sequence[Server], *, consent: bool) -> bool:
             server.target.name,
             server.target.connection.address,
             new_keys[server.target.name].fingerprint if server.target.name in new_keys else "known",
-            _describe_system(server),
+            server.description if server.is_foreign else "set up by b2ct",
         )
         for server in servers
         if server.target.name in new_keys or server.is_foreign
@@ -177,29 +189,28 @@ def _accept_servers(servers: Sequence[Server], *, consent: bool) -> bool:
     if not rows:
         return True
     say("These servers are new:\n" + table(("node", "address", "host key", "system"), rows))
+    missing_consents = []
     if new_keys:
         say("To compare on a server's console: ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub")
+        if not accepts_keys:
+            missing_consents.append("--consent")
     if any(server.is_foreign for server in servers):
         say("A deployment replaces an existing system's firewall, network and SSH settings.")
-    if not (consent or _confirm("Accept these servers, and deploy?")):
+        if not accepts_foreign:
+            missing_consents.append("--consent-to-take-over")
+    if missing_consents and not _confirm(missing_consents):
         return False
     for key in new_keys.values():
         key.accept()
     return True
 
 
-def _describe_system(server: Server) -> str:
-    if not server.is_foreign:
-        return "set up by b2ct"
-    release = server.system.os_release.get("PRETTY_NAME")
-    return printable(f"existing {release}, named {server.system.host_name}")
-
-
-def _confirm(question: str) -> bool:
+def _confirm(missing_consents: Sequence[str]) -> bool:
     if not sys.stdin.isatty():
-        raise B2ctError("new servers need your consent", "run this in a terminal, or add --consent")
+        hint = f"run this in a terminal, or add {' '.join(missing_consents)}"
+        raise B2ctError("new servers need your consent", hint)
     try:
-        return click.confirm(question, err=True)
+        return click.confirm("Accept these servers, and deploy?", err=True)
     except click.Abort:
         raise KeyboardInterrupt from None
 

@@ -21,7 +21,7 @@ from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.shared.node.user_text import printable
 from b2ct.shared.precheck import release_problems
-from b2ct.text.console import human_time, say
+from b2ct.text.console import human_count, human_time, say
 
 #: More frequent failed logins would make sshd block this workstation (PerSourcePenalties).
 POLL_INTERVAL_S: Final = 10.0
@@ -46,17 +46,40 @@ class Server:
     @property
     def is_foreign(self) -> bool:
         """Whether b2ct has neither installed this system nor deployed it as this node."""
-        is_deployed = self.system.has_b2ct_files and self.system.host_name == self.target.name
-        return not (self.system.site or is_deployed)
+        system = self.system
+        # Other sites have nodes of the same name. A first deployment may not have reached the CA.
+        has_own_ca = system.ca_name in ("", self.target.variables.get("tls_authority_name"))
+        is_deployed = system.has_b2ct_files and system.host_name == self.target.name and has_own_ca
+        return not (system.site or is_deployed)
+
+    @property
+    def description(self) -> str:
+        """What the admin needs to recognise a foreign system."""
+        system = self.system
+        parts = [f"existing {system.os_release.get('PRETTY_NAME')}", f"named {system.host_name}"]
+        if system.vm_count:
+            parts.append(f"with {human_count(system.vm_count, 'running VM')}")
+        if system.ca_name:
+            parts.append(f"under the CA {system.ca_name!r}")
+        return ", ".join(map(printable, parts))
 
 
-def wait_for_servers(site: Site, targets: Sequence[Target], limit_s: float) -> list[Server]:
-    """Poll all servers until none has an obstacle, or the time is up; return the last results."""
+def wait_for_servers(
+    site: Site, targets: Sequence[Target], limit_s: float, *, allows_foreign: bool = True
+) -> list[Server]:
+    """Poll all servers until none has an obstacle, or the time is up; return the last results.
+
+    Without ``allows_foreign``, a foreign system counts as an old one that is about to be replaced.
+    """
     started_at = printed_at = time.monotonic()
     printed: dict[str, str] = {}
     while True:
         with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
-            servers = list(pool.map(partial(_probe_logins, site), targets))
+            probed = pool.map(partial(_probe_logins, site), targets)
+            servers = [
+                _with_foreign_obstacle(site, server, allows_foreign=allows_foreign)
+                for server in probed
+            ]
         # Keep the logins that work, because sshd counts the failed ones.
         targets = [server.target for server in servers]
         obstacles = {server.target.name: server.obstacle for server in servers if server.obstacle}
@@ -110,6 +133,20 @@ def _changed_key(name: str, key: OfferedKey, file: Path) -> Problem:
     )
 
 
+def _with_foreign_obstacle(site: Site, server: Server, *, allows_foreign: bool) -> Server:
+    """Give a foreign system an obstacle if it is on other hardware, or if none is allowed."""
+    if server.obstacle or not server.is_foreign:
+        return server
+    node_macs = site.resolved[server.target.name].macs.values()
+    if node_macs and server.system.macs.isdisjoint(node_macs):
+        reason = "has none of the node's MAC addresses; hint: correct its addresses or macs"
+    elif not allows_foreign:
+        reason = "is not from this site; hint: install the node, or add --consent-to-take-over"
+    else:
+        return server
+    return replace(server, obstacle=f"the {server.description}, {reason}")
+
+
 def _probe_logins(site: Site, target: Target) -> Server:
     """Probe a node; if it refuses root or ssh's default user, try the site's admins."""
     server = _probe(site.site.name, target)
@@ -141,7 +178,8 @@ def _obstacle(site_name: str, target: Target, system: ProbedSystem) -> str:
     # A deployment renames a node, but leaves the record of its installation.
     has_name = target.name in (system.node, system.host_name)
     if system.site and not (system.site == site_name and has_name):
-        return f"it was installed as {system.node} of the site {system.site}"
+        hint = "reinstall it, or correct its address; after a renaming, use b2ct deploy"
+        return f"it was installed as {system.node} of the site {system.site}; hint: {hint}"
     required = {key: target.variables.get(f"precheck_{key}") for key in ("family", "major")}
     for problem in release_problems({"release": system.os_release}, required):
         return f"{problem['what']}; hint: {problem['remedy']}"

@@ -62,6 +62,7 @@ if [ -e "$node/new-key" ]; then
     case $command in sudo*) : >"$NODES/sudo-with-unknown-key" ;; esac
 fi
 paths="s| /etc/| $node/etc/|; s| /var/| $node/var/|g; s| /proc/\[| $node/proc/[|"
+paths="$paths; s| /sys/| $node/sys/|g; s|uname -n|echo $host|"
 exec sh -c "$(printf '%s' "${command#sudo -n }" | sed "$paths")"
 """
 

@@ -41,6 +41,8 @@ opennebula:
   templates: {small: {attributes: {CPU: 1, MEMORY: 512}}}
 """
 VM_STARTS = Check("node1", "vm", "test_machine_starts", "A VM starts", Outcome.PASSED, 0, 1)
+#: The node is a system that b2ct has not installed, and its host key is unknown.
+CONSENTS = ("--consent", "--consent-to-take-over")
 OTHER_CHECK = replace(VM_STARTS, area="base", name="test_time", title="The clock is right")
 
 
@@ -134,14 +136,14 @@ def test_unknown_server_is_accepted_deployed_and_verified(
     for stage, role in (("base", "writer"), ("network", "maker")):
         play = f"- {{hosts: all, become: true, gather_facts: false, roles: [{role}]}}\n"
         (stages / f"{stage}.yml").write_text(play)
-    failed = b2ct("up", "-u", "bob", "--consent")
+    failed = b2ct("up", "-u", "bob", *CONSENTS)
     assert (failed.exit_code, steps.done) == (1, []), failed.output
     assert fingerprint(node.folder / "host.pub") in failed.output
     assert fingerprint(known_hosts) == fingerprint(node.folder / "host.pub")
     assert (scratch / "node1.conf").exists()
 
     (scratch / "flag").touch()
-    result = CliRunner().invoke(main, [*command_after("Continue with: b2ct", failed), "--consent"])
+    result = CliRunner().invoke(main, [*command_after("Continue with: b2ct", failed), *CONSENTS])
     assert result.exit_code == 0, result.output
     assert len(known_hosts.read_text().splitlines()) == 1
     assert "unit is up; a test VM has run.\n  Web interface: https://192.0.2.11\n" in result.stdout
@@ -171,7 +173,7 @@ def root_may_log_in(site: Path, stages: Path, scratch: Path) -> None:
 def test_root_creates_the_admins_and_one_of_them_deploys(
     up: Run, steps: Steps, scratch: Path
 ) -> None:
-    result = up("--consent", "-u", "root")
+    result = up(*CONSENTS, "-u", "root")
     assert (result.exit_code, steps.deployed_as) == (0, "ada"), result.output
     assert (scratch / "creator").read_text() == "root\n"
     assert "ada@127.0.0.1 cat" in result.stdout
@@ -183,14 +185,14 @@ def test_root_login_stays_open_if_no_admin_can_log_in(up: Run, steps: Steps, sit
     file = site / "site.yml"
     file.write_text(file.read_text().replace("name: ada", "name: carla"))
     (site / "vault.yml").unlink()
-    result = up("--consent", "-u", "root")
+    result = up(*CONSENTS, "-u", "root")
     assert (result.exit_code, steps.done) == (2, []), result.output
     assert "no admin can log in to all servers" in result.stderr
 
 
 def test_root_deploys_where_the_site_keeps_its_login(up: Run, steps: Steps, site: Path) -> None:
     set_variables(site, base_ssh_harden=True, base_ssh_root_login="prohibit-password")
-    assert (up("--consent", "-u", "root").exit_code, steps.deployed_as) == (0, "root")
+    assert (up(*CONSENTS, "-u", "root").exit_code, steps.deployed_as) == (0, "root")
 
 
 def test_admin_logs_in_where_the_default_user_is_refused(
@@ -200,16 +202,16 @@ def test_admin_logs_in_where_the_default_user_is_refused(
     set_variables(site, ansible_user="")
     with (tmp_path / "ssh_config").open("a") as config:
         config.write("User carla\n")
-    result = b2ct("up", "--consent", "--timeout", "0.1s")
+    result = b2ct("up", *CONSENTS, "--timeout", "0.1s")
     assert (result.exit_code, steps.deployed_as) == (0, "ada"), result.output
-    chosen = up("--consent", "-u", "carla", "--timeout", "0.1s")
+    chosen = up(*CONSENTS, "-u", "carla", "--timeout", "0.1s")
     assert (chosen.exit_code, "Permission denied" in chosen.stderr) == (1, True)
 
 
 def test_script_without_consent_stores_no_key(up: Run, steps: Steps, known_hosts: Path) -> None:
     result = up()
     assert (result.exit_code, steps.done, known_hosts.exists()) == (2, [], False), result.output
-    assert "add --consent" in result.stderr
+    assert "add --consent --consent-to-take-over" in result.stderr
 
 
 @pytest.mark.parametrize("answer", [True, False])
@@ -248,28 +250,67 @@ def test_changed_key_is_refused_despite_consent_and_the_remedy_works(
     old_line = f"[127.0.0.1]:{node.port} {(node.folder / 'other0.pub').read_text()}"
     known_hosts.parent.mkdir()
     known_hosts.write_text(old_line)
-    result = up("--consent")
+    result = up(*CONSENTS)
     assert (result.exit_code, steps.done, known_hosts.read_text()) == (2, [], old_line)
     assert f"has changed to {fingerprint(node.folder / 'host.pub')}" in result.stderr
     subprocess.run(command_after("run this again: ", result), check=True, capture_output=True)
-    assert up("--consent").exit_code == 0
+    assert up(*CONSENTS).exit_code == 0
 
 
 def test_it_waits_until_the_installer_has_ended(
     up: Run, steps: Steps, node: Node, known_hosts: Path, tmp_path: Path, monkeypatch
 ) -> None:
     with installer_running(node, tmp_path) as end_installer:
-        early = up("--consent", "--timeout", "0.1s")
+        early = up(*CONSENTS, "--timeout", "0.1s")
         assert (early.exit_code, steps.done, known_hosts.exists()) == (1, [], False), early.output
         assert "node1: the installer is running" in early.stderr
         monkeypatch.setattr(arrival, "POLL_INTERVAL_S", 0.1)
         monkeypatch.setattr(arrival, "say", lambda _: end_installer())
-        assert up("--consent").exit_code == 0
+        assert up(*CONSENTS).exit_code == 0
+
+
+def test_consent_to_host_keys_waits_until_the_old_system_is_replaced(
+    up: Run, steps: Steps, known_hosts: Path
+) -> None:
+    result = up("--consent", "--timeout", "0.1s")
+    assert (result.exit_code, steps.done, known_hosts.exists()) == (1, [], False), result.output
+    assert "add --consent-to-take-over" in result.stderr
+
+
+def test_consent_to_take_over_accepts_no_host_key(up: Run, steps: Steps, known_hosts: Path) -> None:
+    result = up("--consent-to-take-over")
+    assert (result.exit_code, steps.done, known_hosts.exists()) == (2, [], False), result.output
+    assert result.stderr.endswith("add --consent\n")
+
+
+def test_existing_system_on_other_hardware_is_not_ready(
+    up: Run, steps: Steps, site: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("b2ct.commands.up._confirm", lambda _: True)
+    file = site / "site.yml"
+    file.write_text(file.read_text().replace("serial: SN0001", 'macs: {eno1: "52:54:00:AB:00:01"}'))
+    result = up("--timeout", "0.1s")
+    assert (result.exit_code, steps.done) == (1, []), result.output
+    assert "has none of the node's MAC addresses" in result.stderr
+
+
+def test_node_behind_a_jump_host_gets_its_own_key_stored(
+    up: Run, node: Node, known_hosts: Path, tmp_path: Path
+) -> None:
+    """The node's sshd is also the jump host, whose key is known from another file."""
+    node.ssh_config(
+        tmp_path / "ssh_config",
+        f'Host gate\nHostName 127.0.0.1\nPort {node.port}\nUser bob\nIdentityFile "{node.key}"\n'
+        f'Host 127.0.0.1\nProxyJump gate\nUserKnownHostsFile "{known_hosts}"',
+    )
+    result = up(*CONSENTS, "--timeout", "0.1s")
+    assert result.exit_code == 0, result.output
+    assert fingerprint(known_hosts) == fingerprint(node.folder / "host.pub")
 
 
 def test_old_system_of_another_release_is_not_ready(up: Run, steps: Steps, site: Path) -> None:
     set_variables(site, precheck_major=MAJOR + 1)
-    result = up("--consent", "--timeout", "0.1s")
+    result = up(*CONSENTS, "--timeout", "0.1s")
     assert (result.exit_code, steps.done) == (1, [])
     assert f"not Debian {MAJOR + 1}; hint: reinstall the node" in result.stderr
 
@@ -338,7 +379,7 @@ def test_site_is_not_up_without_passed_checks_and_a_vm(
     checks: tuple[Check, ...], fault: str, up: Run, steps: Steps
 ) -> None:
     steps.checks = checks
-    result = up("--consent", "--html", "report.html")
+    result = up(*CONSENTS, "--html", "report.html")
     assert result.exit_code == 1, result.output
     assert f"{fault}: see report.html" in result.stderr
     assert "is up" not in result.output
@@ -372,5 +413,5 @@ def test_only_the_right_system_is_ready(
     [server] = arrival.wait_for_servers(
         read_site(site).site, [Target("node1", (), {}, Connection("unused"))], 0
     )
-    assert server.obstacle.endswith(obstacle)
+    assert obstacle in server.obstacle
     assert (bool(server.obstacle), server.is_foreign) == (bool(obstacle), is_foreign)
