@@ -85,7 +85,7 @@ def command(
       b2ct up torino --consent --timeout 2h --html torino.html
     """
     from b2ct.deploy.images import prepare_images, prepare_rocci
-    from b2ct.maintain.first_login import lasting_login
+    from b2ct.maintain.first_login import lasting_login, require_sudo
 
     rerun = up_command_line(site, login, vault)
 
@@ -108,6 +108,8 @@ def command(
         _fail(f"Nothing was changed. When the servers are installed, continue with: {rerun}")
 
     login = lasting_login(loaded, servers, selected.connection_to, vault, login)
+    connection_to = connection_lookup(loaded.path, vault, login)
+    require_sudo({target.name: connection_to(target.name) for target in targets})
     _deploy_and_verify(site=site, vault=vault, login=login, report_file=report_file)
 
     view_arguments = shlex.join(["vault_oneadmin_password", *vault.arguments])
@@ -116,7 +118,6 @@ def command(
         if secrets.oneadmin_password
         else "as in your group_vars or host_vars"
     )
-    connection_to = connection_lookup(loaded.path, vault, login)
     _print_summary(loaded.site, connection_to, password_source, report_file)
 
 

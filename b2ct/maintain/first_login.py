@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from b2ct.bmc.systems import probe_without_sudo
+from b2ct.bmc.systems import probe_system, probe_without_sudo
 from b2ct.deploy.session import open_session
-from b2ct.errors import B2ctError
+from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.maintain.arrival import Server
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import MAX_CONNECTIONS
 from b2ct.shared.node.ssh_errors import LoginFailure
+from b2ct.shared.node.user_text import printable
 from b2ct.text.console import say
 
 
@@ -38,6 +39,15 @@ def lasting_login(
     admin = _admin_who_logs_in([admin.name for admin in loaded.site.site.admins], connections)
     say(f"Logging in as the admin {admin}. Other commands need --user {admin}, or ssh's User.")
     return replace(login, user=admin)
+
+
+def require_sudo(connections: Mapping[str, Connection]) -> None:
+    """Raise ProblemsError with each node on which its login cannot become root."""
+    with ThreadPoolExecutor(MAX_CONNECTIONS) as pool:
+        systems = dict(zip(connections, pool.map(probe_system, connections.values()), strict=True))
+    errors = {name: system.ssh_error for name, system in systems.items() if system.ssh_error}
+    if errors:
+        raise ProblemsError([Problem(name, 0, printable(error)) for name, error in errors.items()])
 
 
 def _loses_root_login(server: Server) -> bool:

@@ -28,7 +28,7 @@ from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.remote.fleet import Login, Target
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from tests.support.deploy.fixtures import PASSWORD, Run
-from tests.support.deploy.workstation import SITE, Node
+from tests.support.deploy.workstation import SITE, SUDO_PASSWORD, Node
 from tests.support.waiting import LONG_TIMEOUT_S
 
 pytestmark = pytest.mark.slow
@@ -99,6 +99,12 @@ def set_variables(site: Path, **variables: object) -> None:
     file.write_text(json.dumps(json.loads(file.read_text()) | variables))
 
 
+def set_sudo_password(site: Path) -> None:
+    """Supply the password that sudo asks of ada."""
+    text = f"ansible_become_password: !unsafe {json.dumps(SUDO_PASSWORD)}\n"
+    (site / "host_vars/node1/sudo.yml").write_text(text)
+
+
 def fingerprint(key: Path) -> str:
     return subprocess.check_output(["ssh-keygen", "-lf", key], text=True).split()[1]
 
@@ -165,6 +171,7 @@ def run_vault_view(result: Result) -> str:
 def root_may_log_in(site: Path, stages: Path, scratch: Path) -> None:
     """Set the defaults of the role base, and replace the playbook that creates the accounts."""
     set_variables(site, base_ssh_harden=True, base_ssh_root_login="no")
+    set_sudo_password(site)
     task = f"{{ansible.builtin.shell: 'id -un >{scratch}/creator'}}"
     (stages / "admins.yml").write_text(f"- {{hosts: all, gather_facts: false, tasks: [{task}]}}\n")
 
@@ -200,6 +207,7 @@ def test_admin_logs_in_where_the_default_user_is_refused(
 ) -> None:
     """A login that the admin has chosen, other than root, is not replaced."""
     set_variables(site, ansible_user="")
+    set_sudo_password(site)
     with (tmp_path / "ssh_config").open("a") as config:
         config.write("User carla\n")
     result = b2ct("up", *CONSENTS, "--timeout", "0.1s")
@@ -415,3 +423,9 @@ def test_only_the_right_system_is_ready(
     )
     assert obstacle in server.obstacle
     assert (bool(server.obstacle), server.is_foreign) == (bool(obstacle), is_foreign)
+
+
+def test_missing_sudo_password_is_named_before_the_deployment(up: Run, steps: Steps) -> None:
+    result = up(*CONSENTS, "-u", "ada")
+    assert (result.exit_code, steps.done) == (2, []), result.output
+    assert "node1: sudo needs a password; use -K" in result.stderr.replace("hint: ", "")
