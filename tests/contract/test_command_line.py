@@ -276,6 +276,7 @@ SHOWN_BY = {
     "b2ct/media/": MEDIA_COMMANDS,
     "b2ct/new/": "new",
     "b2ct/maintain/installed.py": "new",
+    "b2ct/maintain/arrival.py": "up",
     "b2ct/maintain/backups/dumps.py": "restore, database restore",
     "b2ct/commands/_discover": "discover",
     "b2ct/support_bundle/": "support-bundle",
