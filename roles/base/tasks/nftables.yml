@@ -10,7 +10,7 @@
 
     - name: Refuse to drop firewall rules
       ansible.builtin.assert:
-        that: __base_rule_lines | length == 0 or 'table inet b2ct' in __base_old_text
+        that: __base_rule_lines | length == 0 or __base_old_text is search('table inet b2ct|# Written by b2ct')
         quiet: true
         fail_msg: >-
           /etc/nftables.conf has your own rules, such as '{{ __base_rule_lines | first | default('') }}', which the role would drop. Set

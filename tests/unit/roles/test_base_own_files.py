@@ -110,13 +110,17 @@ def test_name_that_the_role_replaces_is_no_entry_of_the_admin(tmp_path: Path) ->
 
 @pytest.mark.parametrize("site", ["", "torino"])
 def test_firewall_rules_that_would_be_lost_are_refused(site: str, tmp_path: Path) -> None:
-    """A site's node, too, may have had its system before b2ct."""
+    """A site's node, too, may have had its system before b2ct.
+
+    The first release's installer named its table "filter".
+    """
     messages = refusals(
         tmp_path,
         [guard_of(tmp_path, "nftables.yml")],
         {
             "fresh": DEBIAN_RULES,
             "installed": "\n".join(_NFTABLES_CONF),
+            "first": "\n".join(_NFTABLES_CONF).replace("inet b2ct", "inet filter"),
             "deployed": (ROLE / "templates/etc/nftables.conf.j2").read_text(),
             "used": DEBIAN_RULES.replace("\t}", "\t\ttcp dport 9102 accept\n\t}"),
         },
