@@ -27,6 +27,8 @@ from iso_builder.sparse import content_extents, copy_and_sum, copy_contents, cop
 
 #: Bytes of an ISO session besides its files: the directory tree, and padding to a whole cylinder.
 _SESSION_OVERHEAD = 8 << 20
+#: Kickstarts hold password hashes: the image is for its owner only.
+_IMAGE_MODE = 0o600
 
 
 @dataclass(frozen=True)
@@ -131,7 +133,7 @@ def build_iso(
         menus = _edit_configs(medium, plan, media_check)
         check_room(medium.fat, menus.fat)
         added_bytes = sum(len(content) for content in plan.files.values())
-        with medium_output(out, base=base) as part:
+        with medium_output(out, base=base, mode=_IMAGE_MODE) as part:
             _check_free_space(out, part, image.size + added_bytes + _SESSION_OVERHEAD)
             implant = _assemble(
                 image,

@@ -271,6 +271,12 @@ def build_error(base, out, plan=PLAN):
     return caught.value
 
 
+def test_only_its_owner_can_read_the_iso(tmp_path):
+    """Its kickstart has password hashes."""
+    result = build_iso(make_base("el9", tmp_path / "base.iso"), tmp_path / "out.iso", PLAN)
+    assert result.out.stat().st_mode & 0o777 == 0o600
+
+
 def test_output_that_is_the_base_iso_is_refused(tmp_path):
     base = make_base("el9", tmp_path / "base.iso")
     assert "is the base itself" in build_error(base, base).message
