@@ -45,6 +45,9 @@ def ask_if_same_node(record: ServerRecord, node: str) -> bool:
     return prompt_choice(question, options, 0) == 1
 
 
-def accept_suggestion(_question: str, _options: Sequence[str], suggested: int | None) -> int:
+def accept_suggestion(question: str, _options: Sequence[str], suggested: int | None) -> int:
     """Return the suggested option without prompting, for runs that are not interactive."""
-    return suggested or 0
+    if suggested is None:
+        hint = "answer in a terminal, list the whole site, or give --like NODE for further servers"
+        raise B2ctError(question, hint)
+    return suggested

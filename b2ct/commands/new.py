@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Address
@@ -105,7 +106,7 @@ def command(
     With --servers, the nodes get the list's names, roles, addresses, serial numbers, MAC addresses
     and BMCs, and each model gets a hardware profile. One row gives an all-in-one site, and two
     control nodes an HA pair. Without roles, the control node is the server that is named like one,
-    or else the first. Without a list, b2ct discover adds your servers later.
+    or else b2ct asks. Without a list, b2ct discover adds your servers later.
 
     With --installed, no installer is needed, and the next step is b2ct up. The servers keep their
     network settings, unless VMs or iSCSI need new devices.
@@ -129,15 +130,20 @@ def command(
 
     file = site if site.suffix in (".yml", ".yaml") else site / SITE_FILE
     vault_file = file.parent / VAULT_FILE
+    site_arg = site_as_argument(site)
+    if list_file is not None and file.exists():
+        discover = f"b2ct discover {shlex.quote(str(list_file))} {site_arg}"
+        hint = f"choose another name, or add the servers to this site: {discover}"
+        raise B2ctError(f"{file} already exists", hint)
     refuse_existing([file, vault_file])
     is_interactive = not yes and sys.stdin.isatty() and sys.stdout.isatty()
     servers: list[Server] = []
     if list_file is not None:
         choose = prompt_choice if is_interactive else None
-        choose_nic = choose if installed is None and not values["card"] else None
+        asks_for_nic = installed is None and not values["card"]
         listed = _read_list(list_file, columns, sheet, choose)
         control_count = {"1": 1, "2": 2}.get(values["controls"] or "")
-        servers = new_site_servers(listed, control_count, choose_nic)
+        servers = new_site_servers(listed, control_count, choose, asks_for_nic=asks_for_nic)
     elif columns or sheet is not None:
         raise B2ctError("--column and --sheet are for a list of servers", "add --servers LIST")
     if all_in_one and len(servers) > 1:
@@ -153,7 +159,6 @@ def command(
         prompt_for_missing(values, disks, workstation, preset)
     name = file.parent.resolve().name.lower()
     answers = check_answers(name, values, workstation, preset, disks)
-    site_arg = site_as_argument(site)
     text = site_text(answers, file, site_arg)
     new_site = check_text(text, file)
     if preset is not NO_SERVERS:

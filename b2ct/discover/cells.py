@@ -33,7 +33,8 @@ _check_mac: Final = fits_type(Mac)
 _check_host_name: Final = fits_type(HostName)
 _ROLE_SYNONYMS: Final = {
     (Role.CONTROL,): "control(ler| ?plane)?|ctrl|(opennebula )?front ?end|head|master|manager",
-    (Role.HYPERVISOR,): "(kvm )?hypervisor|hv|comput(e|ing)|kvm|worker|virtuali[sz]ation",
+    (Role.HYPERVISOR,): "(kvm )?hypervisor|hv|(gpu )?(comput(e|ing)|worker)|kvm|virtuali[sz]ation"
+    "|rechenknoten",
     (Role.CACHE,): "((squid|web|http|caching) )?(cache|proxy)|squid",
     (Role.CONTROL, Role.HYPERVISOR, Role.CACHE): "all ?in ?one|aio",
 }
@@ -71,6 +72,11 @@ def is_empty(cell: str) -> bool:
 def is_addresses(cell: str) -> bool:
     """Return whether a cell has one or more IP addresses, and nothing else."""
     return any_parses(read_addresses, [cell])
+
+
+def is_roles(cell: str) -> bool:
+    """Return whether a cell names one or more roles, and nothing else."""
+    return any_parses(read_roles, [cell])
 
 
 def is_bmc_host_name(cell: str) -> bool:

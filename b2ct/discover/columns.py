@@ -23,6 +23,7 @@ from b2ct.discover.headers import (
 )
 from b2ct.discover.meanings import settle_columns
 from b2ct.discover.sheet import Row, Sheet
+from b2ct.errors import B2ctError
 
 
 def read_columns(
@@ -218,6 +219,9 @@ def _classify_column(column: Column, resolver: NameResolver) -> Column:
     key = header_key(column.header)
     nic = resolver.nic_name(header, f"column{column.index + 1}")
     if meaning := resolver.assigned_meaning(str(column.index + 1), header):
+        if not resolver.is_column_meaning(meaning):
+            message = f"--column: {column.label!r} is a column, and {meaning} is a role"
+            raise B2ctError(message, "give a role only to a word in the column of roles")
         use = ColumnUse(meaning) if meaning in list(ColumnUse) else ColumnUse.MAC
         nic = resolver.site_nics.get(meaning.casefold(), nic)
         return replace(column, use=use, nic=nic if use is ColumnUse.MAC else "", rank=-1)

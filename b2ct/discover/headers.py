@@ -71,9 +71,9 @@ class Column:
 #: dcim/tables/devices.py, and from its import forms.
 HEADER_PATTERNS: Final = {
     ColumnUse.NODE: (
-        r"(host|node|server|device|machine|computer|system)?name|host|device"
-        r"|nome(host)?|nodo|nom",  # codespell:ignore nome
-        r"server|machine|system|computer|fqdn|dnsname|parent|nodes|hosts",
+        r"(host|node|server|device|machine|computer|system|rechner|knoten)?name(fqdn)?|host|device"
+        r"|nome(host)?|nodo|nom(dhote)?",  # codespell:ignore nome
+        r"server|machine|system|computer|fqdn|dnsname|parent|nodes|hosts|rechner|knoten",
     ),
     ColumnUse.SERIAL: (
         r"(system|server|device|product|machine)?(serial(number|num|no|nr)?|sn|(service|svc)tag)"
@@ -88,7 +88,8 @@ HEADER_PATTERNS: Final = {
     ColumnUse.HARDWARE: (r"(hardware|hw)(profile|type|kind|class)?", r"(?!)"),
     ColumnUse.ROLE: (
         r"(device|node|server|host)?roles?|ruol[oi]|rollen?|rol",
-        r"function|purpose|usage|use|group|(node|server|host)?type|funzione",
+        r"function|purpose|usage|use|group|(node|server|host)?type"
+        r"|funzione|funktion|fonction",  # codespell:ignore
     ),
 }
 #: These headers count only in a list with one row per NIC.
@@ -107,8 +108,11 @@ MAC_WORDS: Final = re.compile(
     re.IGNORECASE,
 )
 _IP_WORDS: Final = re.compile(r"ip(v?[46])?(addr|address)?|add?ress(es?)?|addr|indirizzo")
-NETMASK_WORDS: Final = frozenset({"netmask", "mask", "subnet", "subnetmask", "prefix", "cidr"})
-GATEWAY_WORDS: Final = frozenset({"gateway", "gw", "router"})
+NETMASK_WORDS: Final = frozenset(
+    {"netmask", "mask", "subnet", "subnetmask", "prefix", "cidr"}
+    | {"netzmaske", "subnetzmaske", "subnetz", "maske", "masque", "maschera"}
+)
+GATEWAY_WORDS: Final = frozenset({"gateway", "gw", "router", "standardgateway", "passerelle"})
 #: Dell's names for NIC ports (FQDD): NIC.Embedded.PORT-1-1, and NIC.Integrated or NIC.Slot with
 #: CARD-PORT-PARTITION.
 _DELL_NIC: Final = re.compile(r"NIC\.(Embedded|Integrated|Slot)\.(\d+)-(\d+)(?:-1)?", re.IGNORECASE)
@@ -173,6 +177,11 @@ def is_kernel_nic_name(nic: str) -> bool:
     return _KERNEL_NIC_NAME.fullmatch(nic) is not None
 
 
+def is_predictable_nic_name(nic: str) -> bool:
+    """Return whether a NIC has this name after an installation; eth0 and em1 are renamed."""
+    return is_kernel_nic_name(nic) and nic.startswith("en")
+
+
 def is_generic_nic_name(nic: str) -> bool:
     """Return whether a name is a usual one for a server's only NIC, such as ``MAC``."""
     return (
@@ -208,13 +217,17 @@ class NameResolver:
         #: The keys of the ``--column`` options that have matched nothing in the list so far.
         self.unused_options = list(column_options)
         for text, meaning in column_options.items():
-            if meaning not in list(ColumnUse) and meaning.casefold() not in self.site_nics:
+            if not self.is_column_meaning(meaning) and not cells.is_roles(meaning):
                 raise B2ctError(
                     f"--column {text}={meaning}: {meaning!r} is neither a meaning nor a NIC"
                     " of site.yml",
                     "after the = write one of:"
                     f" {', '.join([*ColumnUse, *self.site_nics.values()])}",
                 )
+
+    def is_column_meaning(self, meaning: str) -> bool:
+        """Return whether ``--column`` can give this meaning to a column: a use, or a NIC."""
+        return meaning in list(ColumnUse) or meaning.casefold() in self.site_nics
 
     def may_be_of_nodes(self, values: Iterable[str]) -> bool:
         """Return whether a cell is an address in a subnet of the site; without a site, in any."""

@@ -16,7 +16,7 @@ from b2ct.discover.headers import Column, ColumnUse, NameResolver, is_bmc_name, 
 from b2ct.discover.record import ListedServer
 from b2ct.discover.sheet import Row, Sheet, read_sheet
 from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.model import Site
+from b2ct.model import Role, Site
 
 _T = TypeVar("_T")
 _TRUE_VALUES: Final = ("true", "yes", "1", "x")
@@ -27,8 +27,16 @@ _VIRTUAL_NAME: Final = re.compile(r"lo|(bond|team|br|vlan)[\d-].*|\w+\.\d+")
 _USB_NIC_NAME: Final = re.compile(r"usb\d+|en(p\d+)?s\d+(f\d+)?(u\d+)+(c\d+)?(i\d+)?")
 _SHARED_SERIAL_HINT: Final = ", or if servers share it, leave it out with --column 'HEADER=ignore'"
 _TOTALS_LABEL: Final = re.compile(
-    r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b", re.IGNORECASE
+    r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b(?![.-]\w)", re.IGNORECASE
 )
+#: The answers for a role that b2ct does not know.
+_ROLE_MEANINGS: Final = {
+    "control (the front-end)": "control",
+    "hypervisor (it runs VMs)": "hypervisor",
+    "cache (Squid)": "cache",
+    "all three": "all-in-one",
+    "none: leave such servers out": "ignore",
+}
 
 
 @dataclass(frozen=True)
@@ -105,15 +113,19 @@ class _ListReader:
         ]
         self.bmcs = [row[column.index] for row in self.rows for column in bmc_columns]
         self._first_line_of: dict[str, int] = {}
+        self._meaning_of_role: dict[str, str] = {}
 
     def servers(self) -> tuple[ListedServer, ...]:
         """Return the servers, and add any errors in their data to ``problems``."""
         rows = [row for row in self.rows if self._is_data_row(row)]
+        for cell in dict.fromkeys(self._cell(row, ColumnUse.ROLE).lower() for row in rows):
+            if cell and not cells.is_roles(cell):
+                self._settle_role(cell)
         has_row_per_nic = bool(self._columns_for(ColumnUse.NIC))
         drafts = (
             self._servers_from_nic_rows(rows)
             if has_row_per_nic
-            else [self._server_from_row(row) for row in rows]
+            else [self._server_from_row(row) for row in rows if self._is_wanted([row])]
         )
         servers = []
         for server_number, draft in enumerate(drafts, 1):
@@ -137,7 +149,35 @@ class _ListReader:
             for address in listed_server.addresses:
                 self._check_unique(draft.line, "address", str(address))
             servers.append(listed_server)
+        if not servers and not self.problems:
+            raise self.sheet.refusal(0, "every line is left out", "list at least one server")
         return tuple(servers)
+
+    def _settle_role(self, cell: str) -> None:
+        """Find out from ``--column``, or ask, what an unknown word for a role means."""
+        meaning = self.resolver.assigned_meaning(cell)
+        if meaning is None and self.resolver.choose:
+            question = f"Which role has a server that the list calls {cell!r}?"
+            answer = self.resolver.choose(question, list(_ROLE_MEANINGS), None)
+            meaning = list(_ROLE_MEANINGS.values())[answer]
+        if meaning:
+            self._meaning_of_role[cell] = meaning
+
+    def _read_roles(self, cell: str) -> tuple[Role, ...]:
+        try:
+            return cells.read_roles(self._meaning_of_role.get(cell.lower(), cell))
+        except ValueError as error:
+            options = f"--column '{cell}=hypervisor' gives it one, '{cell}=ignore' skips the server"
+            raise ValueError(f"{error}; {options}") from None
+
+    def _is_wanted(self, server_rows: Sequence[Row]) -> bool:
+        """Return whether to keep a server; record it in ``left_out`` if its role says no."""
+        for row in server_rows:
+            role = self._cell(row, ColumnUse.ROLE)
+            if self._meaning_of_role.get(role.lower()) == ColumnUse.IGNORE:
+                self.left_out |= {own.line: f"role {role}" for own in server_rows}
+                return False
+        return True
 
     def _check_identity(self, server: ListedServer) -> None:
         """Record a problem if a server lacks the MAC address or serial number that others have."""
@@ -233,7 +273,7 @@ class _ListReader:
             ColumnUse.HARDWARE: ("hardware", cells.read_text),
             ColumnUse.GATEWAY: ("gateway", cells.read_address),
             ColumnUse.BMC: ("board", str),
-            ColumnUse.ROLE: ("roles", cells.read_roles),
+            ColumnUse.ROLE: ("roles", self._read_roles),
         }
         for use, (key, parse) in parsers.items():
             for column in self._columns_for(use):
@@ -305,7 +345,7 @@ class _ListReader:
                     row.line, "this NIC belongs to no server", f"enter its {server_id_use}"
                 )
         servers = []
-        for server_rows in rows_by_server.values():
+        for server_rows in filter(self._is_wanted, rows_by_server.values()):
             server = _ServerDraft(server_rows[0].line)
             for row in server_rows:
                 self._add_server_facts(row, server)

@@ -9,6 +9,7 @@ from b2ct.check.networks.networks import Address, ip_configs_of
 from b2ct.check.report import short_list
 from b2ct.discover import fencing
 from b2ct.discover.choices import Choose, Options
+from b2ct.discover.compare import Finding
 from b2ct.discover.listed import MismatchError, fixed_addresses
 from b2ct.discover.placeholders import (
     Placeholders,
@@ -32,10 +33,12 @@ class NodeMatches:
         self,
         site: Site,
         raw_site: Mapping[str, Any],
-        servers: Sequence[ServerRecord],
+        findings: Sequence[Finding],
         options: Options,
         choose: Choose,
     ) -> None:
+        servers = [finding.record for finding in findings if finding.node is None]
+        self._known_nodes = [finding.node for finding in findings if finding.node]
         self._site = site
         self._listed = [server for server in servers if isinstance(server, ListedServer)]
         self.placeholders = Placeholders(site, raw_site, options)
@@ -89,7 +92,12 @@ class NodeMatches:
             f"site.yml has nodes without MAC address: {short_list(list(assigned.values()))}."
             " Do the servers of the list replace them?"
         )
-        if choose(question, ("yes", "no, these nodes are other servers"), 0) != 0:
+        # Nodes that were deployed from another workstation look like placeholders, and a list of
+        # further servers looks like a part of the site. Only the admin can tell them apart.
+        renames = any(self.names.get(number, name) != name for number, name in assigned.items())
+        is_partial = not self._has_main_roles([*tied.values(), *assigned.values()])
+        suggested = None if renames and is_partial else 0
+        if choose(question, ("yes", "no, these nodes are other servers"), suggested) != 0:
             self.are_further_servers = True
             return
         self.old_names = tied | assigned
@@ -98,6 +106,13 @@ class NodeMatches:
             claimed = set(self.old_names.values())
             unclaimed = [name for name in self._site.nodes if name not in claimed]
             self.dropped = list(filter(self.placeholders.is_dispensable, unclaimed))
+
+    def _has_main_roles(self, matched_nodes: Sequence[str]) -> bool:
+        """Return whether the list has a front-end and a hypervisor, be they new or known."""
+        roles = {role for server in self._listed for role in server.roles}
+        for name in (*matched_nodes, *self._known_nodes):
+            roles.update(self._site.nodes[name].roles)
+        return {Role.CONTROL, Role.HYPERVISOR} <= roles
 
     def _is_namesake(self, server: ListedServer) -> bool:
         """Return whether a server has the name of a placeholder, but another role."""

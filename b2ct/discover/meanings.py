@@ -30,6 +30,8 @@ _CONSOLE_HEADER: Final = re.compile(
 #: Words for the addresses that many servers share.
 _SHARED_WORDS: Final = GATEWAY_WORDS | NETMASK_WORDS | {"dns", "nameserver", "ntp", "broadcast"}
 _DESCRIPTIONS: Final = {
+    ColumnUse.NODE: "the server's host name",
+    ColumnUse.ROLE: "its role in the cloud",
     ColumnUse.ADDRESS: "the server's own address",
     ColumnUse.BMC: "the address of its BMC",
     ColumnUse.MAC: "the MAC address of one of its NICs",
@@ -45,10 +47,11 @@ def settle_columns(
     :raises ProblemsError: for each column with several meanings, if there is nobody to ask.
     """
     columns = [_with_vendor_use(column, columns) for column in columns]
-    settled = []
+    settled: list[Column] = []
     problems = []
     for column in columns:
-        uses = _possible_uses(column, columns, resolver)
+        missing_uses = _missing_uses(column, [*columns, *settled], resolver)
+        uses = (*missing_uses, *_possible_uses(column, columns, resolver))
         options = [_DESCRIPTIONS.get(use, use.value) for use in uses]
         if len(uses) == 1:
             settled.append(_with_use(column, uses[0]))
@@ -90,6 +93,28 @@ def _with_vendor_use(column: Column, columns: Sequence[Column]) -> Column:
     if key == "type" and any(header_key(other.header) == "manufacturer" for other in columns):
         return replace(column, use=ColumnUse.MODEL, why="", rank=2)
     return column
+
+
+def _missing_uses(
+    column: Column, columns: Sequence[Column], resolver: NameResolver
+) -> list[ColumnUse]:
+    """Return which of a new site's missing columns, names and roles, an unknown one can be."""
+    if resolver.site or column.use is not ColumnUse.IGNORE or column.rank < 0 or column.why:
+        return []
+    if _CONSOLE_HEADER.fullmatch(header_key(column.header)):
+        return []
+    names = {value for value in column.values if _may_be_host_name(value)}
+    fits = {
+        ColumnUse.NODE: bool(names) and len(names) == len(column.values),
+        ColumnUse.ROLE: any(map(cells.is_roles, column.values)),
+    }
+    present_uses = {other.use for other in columns}
+    return [use for use, is_fit in fits.items() if is_fit and use not in present_uses]
+
+
+def _may_be_host_name(cell: str) -> bool:
+    is_valid = cells.any_parses(lambda value: cells.read_node(value, None), [cell])
+    return is_valid and cell[0].isalpha() and not cells.is_mac(cell)
 
 
 def _possible_uses(

@@ -11,7 +11,12 @@ from typing import Final
 from b2ct.discover import cells
 from b2ct.discover.choices import Choose
 from b2ct.discover.fencing import bmc_host
-from b2ct.discover.headers import is_generic_nic_name, is_kernel_nic_name, port_number
+from b2ct.discover.headers import (
+    is_generic_nic_name,
+    is_kernel_nic_name,
+    is_predictable_nic_name,
+    port_number,
+)
 from b2ct.discover.names import name_prefix
 from b2ct.discover.record import ListedServer
 from b2ct.errors import Problem, ProblemsError
@@ -25,21 +30,25 @@ _check_domain: Final = fits_type(DomainName)
 
 
 def new_site_servers(
-    listed: Sequence[ListedServer], control_count: int | None, choose: Choose | None
+    listed: Sequence[ListedServer],
+    control_count: int | None,
+    choose: Choose | None,
+    *,
+    asks_for_nic: bool,
 ) -> list[Server]:
     """Return the servers for a new site.
 
-    ``control_count`` applies if the list names no control node. ``choose`` asks which of several
-    NICs is on the service network; without it, that is the one with the address, or the first.
+    ``control_count`` applies if the list names no control node. ``choose`` asks which server is the
+    control node, and, with ``asks_for_nic``, which of several NICs is on the service network.
 
     :raises ProblemsError: for each line that a new site cannot use.
     """
-    roles = _roles(listed, control_count)
+    roles = _roles(listed, control_count, choose)
     if problems := list(_problems(listed, roles)):
         raise ProblemsError(problems)
     names = _names(listed, roles)
     servers = [_server(*arguments) for arguments in zip(listed, names, roles, strict=True)]
-    if choose is None:
+    if choose is None or not asks_for_nic:
         return servers
     chosen: dict[tuple[str, ...], str] = {}
     return [
@@ -48,7 +57,9 @@ def new_site_servers(
     ]
 
 
-def _roles(listed: Sequence[ListedServer], control_count: int | None) -> list[tuple[Role, ...]]:
+def _roles(
+    listed: Sequence[ListedServer], control_count: int | None, choose: Choose | None
+) -> list[tuple[Role, ...]]:
     """Return each server's roles, so that the site has a control node and can run VMs.
 
     A server without a role is a hypervisor. If the list names no control node, servers named like
@@ -59,6 +70,9 @@ def _roles(listed: Sequence[ListedServer], control_count: int | None) -> list[tu
         is_named = [not server.roles and _is_named_as_control(server) for server in listed]
         count = control_count or (_PAIR if sum(is_named) == _PAIR else 1)
         order = sorted(range(len(listed)), key=lambda i: (not is_named[i], bool(roles[i])))
+        if choose and count == 1 < len(listed) and sum(is_named) != 1:
+            labels = [server.node or server.serial or f"line {server.line}" for server in listed]
+            order = [choose("Which server is the front-end (control node)?", labels, order[0])]
         for index in order[:count]:
             roles[index].add(Role.CONTROL)
     roles = [own or {Role.HYPERVISOR} for own in roles]
@@ -70,10 +84,7 @@ def _roles(listed: Sequence[ListedServer], control_count: int | None) -> list[tu
 def _is_named_as_control(server: ListedServer) -> bool:
     """Return whether a part of a server's name is a word such as ``head`` or ``frontend``."""
     words = [name_prefix(word) for word in (server.node or "").split("-")]
-    return any(
-        cells.any_parses(cells.read_roles, [word]) and Role.CONTROL in cells.read_roles(word)
-        for word in words
-    )
+    return any(cells.is_roles(word) and Role.CONTROL in cells.read_roles(word) for word in words)
 
 
 def _problems(
@@ -128,7 +139,8 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         if isinstance(subnet, IPv4Network) and addresses[0] in subnet
     )
     macs = _macs_by_site_name(listed)
-    address_mac = listed.macs.get(listed.address_nic)
+    usual_macs = (mac for nic, mac in listed.macs.items() if is_generic_nic_name(nic))
+    service_mac = listed.macs.get(listed.address_nic) or next(usual_macs, None)
     listed_nics = [*listed.macs, *listed.empty_cards]
     return Server(
         name=name,
@@ -142,9 +154,9 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         gateway=listed.gateway if isinstance(listed.gateway, IPv4Address) else None,
         serial=listed.usable_serial,
         macs=macs,
-        nic=next((nic for nic, mac in macs.items() if address_mac in (None, mac)), ""),
+        nic=next((nic for nic, mac in macs.items() if service_mac in (None, mac)), ""),
         is_nic_named=len(listed_nics) != 1 or not _is_unnamed(listed_nics[0]),
-        has_real_nic_name=all(is_kernel_nic_name(nic) for nic in listed.macs),
+        has_real_nic_name=all(map(is_predictable_nic_name, listed.macs)),
         bmc=bmc_host(listed.board),
         kind=listed.hardware or listed.model,
     )
@@ -179,5 +191,6 @@ def _with_chosen_nic(server: Server, choose: Choose, chosen: dict[tuple[str, ...
             " For a bond, start again with --card."
         )
         options = [f"{nic} ({mac})" for nic, mac in server.macs.items()]
-        chosen[key] = list(server.macs)[choose(question, options, 0)]
+        suggested = list(server.macs).index(server.nic)
+        chosen[key] = list(server.macs)[choose(question, options, suggested)]
     return replace(server, nic=chosen.get(key, server.nic))

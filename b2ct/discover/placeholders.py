@@ -136,7 +136,7 @@ def likely_role(server: ListedServer, names: Mapping[int, str]) -> Role | None:
     word = name_prefix(names.get(server.number, "")).rstrip("-")
     if word == "node":
         return Role.HYPERVISOR
-    return main_role(cells.read_roles(word)) if cells.any_parses(cells.read_roles, [word]) else None
+    return main_role(cells.read_roles(word)) if cells.is_roles(word) else None
 
 
 def continued_names(site: Site, names: Iterable[str]) -> set[str]:

@@ -141,7 +141,7 @@ class _NodePlanner:
             *(server.addresses for server in listed_servers)
         )
         self._free_addresses = FreeAddresses(site, reserved)
-        self.matches = NodeMatches(site, raw_site, servers, user_options, choose)
+        self.matches = NodeMatches(site, raw_site, comparison.findings, user_options, choose)
         self._profiles = Profiles(site, raw_site)
         self._series_to_copy = cache(partial(series_to_copy, site, raw_site))
         self._held_addresses = held_addresses(site) - self.matches.vacated_addresses()

@@ -8,6 +8,7 @@ from typing import Any
 
 from b2ct.check.report import short_list
 from b2ct.discover.compare import Comparison, Finding
+from b2ct.discover.headers import is_kernel_nic_name
 from b2ct.discover.lists import ServerList
 from b2ct.discover.names import listed_roles
 from b2ct.discover.plan import NodePlan
@@ -84,8 +85,9 @@ def describe_columns(
 
     ``site_nics`` maps each NIC name in the server list to its names in site.yml. A column with
     ``nic`` set holds that NIC's MAC addresses. A list with one row per NIC instead has a column of
-    NIC names. Without ``site_nics``, each NIC keeps the name that it has in the list.
+    NIC names. Without ``site_nics``, the NICs have no names in a site yet.
     """
+    is_for_new_site = site_nics is None
     if site_nics is None:
         site_nics = {nic: [nic] for server in server_list.servers for nic in server.macs}
     used_columns = []
@@ -95,6 +97,8 @@ def describe_columns(
             ignored_columns.append(column.label + (f" ({column.why})" if column.why else ""))
         elif column.nic and column.nic not in site_nics:
             ignored_columns.append(f"{column.label} (not used by site.yml)")
+        elif column.nic and is_for_new_site and not is_kernel_nic_name(column.nic):
+            used_columns.append((column.label, "MAC address"))
         elif column.nic:
             used_columns.append(
                 (column.label, f"MAC address of {', '.join(site_nics[column.nic])}")

@@ -98,7 +98,9 @@ def plan_nodes(
             names[profile] = _profile_name(profile, used_names)
             used_names.add(names[profile])
         own_addresses = {"service": addresses[server.name], **storage.get(server.name, {})}
-        has_named_interface = has_card or server.has_real_nic_name or server.system is not None
+        # --card may select a NIC by the label that it got for a header such as "NIC 2".
+        has_real_name = server.has_real_nic_name or (has_card and not server.is_nic_named)
+        has_named_interface = has_real_name or bool(own_uplink.bond_mode or server.system)
         nodes.append(
             NewNode(
                 replace(server, macs=macs),

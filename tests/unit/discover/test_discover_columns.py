@@ -190,6 +190,7 @@ def test_management_interface_with_an_address_can_be_nic_or_bmc(read: Read) -> N
         ("Controller + Proxy", "control cache"),
         ("KVM host", "hypervisor"),
         ("workers", "hypervisor"),
+        ("GPU worker", "hypervisor"),
         ("squid proxy/compute and frontend", "control hypervisor cache"),
         ("all-in-one", "control hypervisor cache"),
     ],

@@ -145,11 +145,9 @@ def test_unnamed_server_does_not_take_node_claimed_by_other_row(
 
 def test_node_names_under_unknown_header_need_column_option(admin: Admin) -> None:
     admin.site.write_text(WITHOUT_MACS)
-    content = f"Rechner,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n"
-    assert "list.csv:1: 'Rechner' has names of nodes, such as node1" in admin.expect_refusal(
-        content
-    )
-    assert admin.changed_nodes(content, "--column", "rechner=node")["node1"]["macs"] == {
+    content = f"Gazda,eno1\nnode1,{MAC_A}\ncontrol1,{MAC_C}\n"
+    assert "list.csv:1: 'Gazda' has names of nodes, such as node1" in admin.expect_refusal(content)
+    assert admin.changed_nodes(content, "--column", "gazda=node")["node1"]["macs"] == {
         "eno1": MAC_A
     }
 

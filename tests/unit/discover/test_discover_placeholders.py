@@ -86,11 +86,6 @@ def summary(nodes: dict[str, Any]) -> str:
         ),
         pytest.param(THREE.partition("gamma")[0], "alpha co 31, beta hy 32", id="fewer servers"),
         pytest.param(
-            f"{HEADER}beta,kvm,192.0.2.32,{MAC_B}",
-            "control1 co 11, beta hy 32, node2 hy 22",
-            id="part of the servers",
-        ),
-        pytest.param(
             "host,serial\nkvm1,CZ1\nfrontend,CZ2\nother,CZ3",
             "frontend co 11, kvm1 hy 21, other hy 22",
             id="roles in names",
@@ -133,6 +128,28 @@ def summary(nodes: dict[str, Any]) -> str:
 def test_servers_replace_placeholders(admin: Admin, content: str, expected: str) -> None:
     run_new(admin)
     assert summary(nodes_after(admin, content)) == expected
+
+
+@pytest.mark.parametrize("role", ["kvm", ""])
+def test_only_the_admin_lets_a_part_of_the_servers_replace_nodes(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch, role: str
+) -> None:
+    """The nodes may have been deployed from another workstation, which leaves no sign here."""
+    run_new(admin)
+    content = f"{HEADER}beta,{role},192.0.2.32,{MAC_B}"
+    assert "--like" in admin.expect_refusal(content)
+    monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
+    result = CliRunner().invoke(main, ["discover", "list.csv", "site.yml"], input="\n1\ny\n")
+    assert "replaces the placeholder" in result.stdout
+    assert "  beta:" in admin.site.read_text()
+
+
+def test_list_with_the_known_front_end_replaces_the_other_placeholders(admin: Admin) -> None:
+    run_new(admin)
+    front_end = f"{HEADER}control1,head,192.0.2.11,{MAC_A}\n"
+    admin.changed_nodes(front_end)
+    nodes = nodes_after(admin, f"{front_end}beta,kvm,192.0.2.32,{MAC_B}")
+    assert summary(nodes) == "control1 co 11, beta hy 32, node2 hy 22"
 
 
 def test_references_follow_the_new_name_and_services_keep_their_node(admin: Admin) -> None:
@@ -285,5 +302,5 @@ def test_site_file_is_parsed_equally_often_for_any_number_of_servers(
     compose = yaml.compose
     monkeypatch.setattr(yaml, "compose", lambda *args: parsed.append(1) or compose(*args))
     rows = "".join(f"kvm{number},CZ{number}\n" for number in range(count))
-    assert len(admin.changed_nodes(f"host,serial\n{rows}")) == count
+    assert len(admin.changed_nodes(f"host,serial\nhead,CZ999\n{rows}")) == count + 1
     assert len(parsed) == 1

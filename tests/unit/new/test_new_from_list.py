@@ -37,6 +37,7 @@ d,compute,192.0.2.34,{MAC}4,198.51.100.4
 """
 TWO_PORTS = f"name,IP,NIC1,NIC2\na,192.0.2.31,{MAC}1,{MAC}2\nb,192.0.2.32,{MAC}3,{MAC}4\n"
 TAGS = "Hostname,Service Tag\na,7QX4KM3\nb,7QX5KM3\n"
+OWN_ROLE_OPTIONS = "--column 'Big iron=hypervisor' --column storage=ignore"
 ALL_ROLES = ("control", "hypervisor", "cache")
 
 
@@ -136,6 +137,58 @@ def test_every_site_gets_a_control_node_and_a_hypervisor(rows: str, expected: li
     assert list(roles_of(site).values()) == expected
 
 
+@pytest.mark.parametrize(
+    "header",
+    [
+        "Rechnername;Funktion;IP-Adresse;Netzmaske;Standardgateway;MAC-Adresse",  # codespell:ignore
+        "Nom d'hôte;Fonction;Adresse IP;Masque;Passerelle;Adresse MAC",  # codespell:ignore
+        "Hostname (FQDN);Role;IP;Subnet mask;Default GW;MAC",
+    ],
+)
+def test_usual_headers_give_names_roles_and_network(header: str) -> None:
+    network = "255.255.252.0;10.7.7.254"
+    rows = f"r1;Rechenknoten;10.7.4.21;{network};{MAC}1\nw1;Frontend;10.7.4.11;{network};{MAC}2\n"
+    site = checked_site(f"{header}\n{rows}")
+    ipv4 = site.networks["service"].ipv4
+    assert roles_of(site) == {"r1": "hypervisor", "w1": "control"}
+    assert (str(ipv4.subnet), str(ipv4.gateway)) == ("10.7.4.0/22", "10.7.7.254")
+
+
+@pytest.mark.parametrize(("options", "answers"), [("", "2\n5\n"), (OWN_ROLE_OPTIONS, "")])
+@pytest.mark.usefixtures("terminal")
+def test_own_words_for_roles_need_no_editor(options: str, answers: str) -> None:
+    text = f"{THREE.replace('hypervisor', 'Big iron')}nas,,192.0.2.34,Storage\n"
+    result = run_with_list(text, options, answers + "\n" * 7)
+    assert "lines left out: 5 (role Storage)" in result.stdout, result.output
+    assert list(roles_of(load_site(FOLDER)).values()) == ["control", "hypervisor", "hypervisor"]
+
+
+@pytest.mark.usefixtures("terminal")
+def test_terminal_asks_for_the_front_end_if_the_list_names_none() -> None:
+    run_with_list(TAGS, "--card eno1 --subnet 192.0.2.0/24", "2\n" + "\n" * 6)
+    assert roles_of(load_site(FOLDER)) == {"a": "hypervisor", "b": "control"}
+
+
+def test_server_named_like_a_total_is_kept() -> None:
+    text = "name,serial\nhead,CZ1\ncount-1,CZ2\nsum.example.org,CZ3\nTotal: 3,\n"
+    site = checked_site(text, "--card eno1 --subnet 192.0.2.0/24")
+    assert list(site.nodes) == ["head", "count-1", "sum"]
+
+
+def test_boot_nic_is_preferred_to_an_earlier_column() -> None:
+    site = checked_site(f"name,IP,IB MAC,PXE MAC\na,192.0.2.31,{MAC}1,{MAC}2\n")
+    assert list(site.nodes["a"].macs.values()) == [f"{MAC}2"]
+
+
+def test_report_names_no_nic_after_its_header() -> None:
+    assert " MAC MAC address IP address " in " ".join(run_with_list(THREE).stdout.split())
+
+
+def test_list_for_an_existing_site_leads_to_discover() -> None:
+    checked_site(THREE)
+    assert "b2ct discover servers.csv torino" in run_with_list(THREE).stderr
+
+
 def test_each_kind_of_hardware_gets_a_profile_with_its_nic() -> None:
     text = f"hostname,hardware,eno1,ens1f0\na,box,{MAC}1,\nb,box,{MAC}2,\nc,big,,{MAC}3\n"
     site = checked_site(text, "--subnet 192.0.2.0/24")
@@ -188,6 +241,10 @@ def test_pair_and_san_are_fenced_at_the_listed_bmcs() -> None:
         ("NIC2", "", "br-service"),
         ("ens1f0", "", "ens1f0"),
         ("MAC", "--card ens5", "ens5"),
+        ("NIC2", "--card eno2", "br-service"),
+        ("NIC2", "--card eno2,eno3", "bond0"),
+        ("eth0", "", "br-service"),
+        ("em1", "", "br-service"),
     ],
 )
 def test_heartbeat_gets_no_made_up_interface_name(
@@ -241,6 +298,11 @@ def test_terminal_asks_for_the_disk_of_each_model() -> None:
         (TAGS, "--card eno1", "--subnet: is needed, because the list does not give it"),
         (TAGS, "--subnet 192.0.2.0/24", "--card: is needed, because the list does not give it"),
         (THREE.replace(".31", ".31/32"), "", "csv:2: its subnet has no room for a gateway"),
+        (THREE.replace("hostname", "Gazda"), "", "--column 'Gazda=node' or"),
+        (THREE.replace("role", "Szerep"), "", "--column 'Szerep=role' or"),
+        (THREE.replace("33,hypervisor", "33,Ceph"), "", "--column 'Ceph=hypervisor'"),
+        (THREE, "--column Ceph=hypervisor", "has no column 'Ceph'"),
+        (THREE, "--column IP=hypervisor", "'IP' is a column, and hypervisor is a role"),
         (THREE, "--disk-of big=ssd", "the list has no model or hardware 'big'"),
         ("", "--column a=node", "add --servers LIST"),
         ("", "--all-in-one --hypervisors 2", "--hypervisors: 2 contradicts"),
@@ -256,9 +318,9 @@ def test_contradiction_or_gap_is_refused_and_nothing_is_written(
 
 @pytest.mark.usefixtures("terminal")
 def test_terminal_asks_only_what_the_list_leaves_open() -> None:
-    """The column and the NIC; admin, release, subnet, gateway, DNS and disk; the used disks."""
+    """Column, front-end and NIC; admin, release, subnet, gateway, DNS and disk; the used disks."""
     text = TWO_PORTS.replace("IP", "Management IP")
-    result = run_with_list(text, answers="1\n2\n" + "\n" * 6 + "yes\n")
+    result = run_with_list(text, answers="1\n\n2\n" + "\n" * 6 + "yes\n")
     assert result.exit_code == 0, result.output
     node = load_site(FOLDER).resolved["b"]
     assert (node.address, node.used_nics, node.disk.erase) == ("192.0.2.32", ("eno2",), "anything")
