@@ -402,7 +402,8 @@ def test_hypervisor_logs_in_to_a_vm_over_a_bridge_without_an_ip_address(
     """A network namespace plays the VM. Afterwards no b2ct interface is left on the bridge.
 
     The program uses the address ``own`` meanwhile. Its events ``answers`` and ``in`` mean that SSH
-    answers, and that the login has worked.
+    answers, and that the login has worked. It may not inspect its parent, as below sudo in a
+    container.
     """
     key = new_key("test")
     (tmp_path / "keys").write_text(key.public)
@@ -435,7 +436,8 @@ def test_hypervisor_logs_in_to_a_vm_over_a_bridge_without_an_ip_address(
             ip address add 10.30.1.5/24 dev eth0
             ip link set eth0 up
             {sshd} -D -f {tmp_path}/sshd.conf' & server=$!
-        {sys.executable} -c {shlex.quote(packing.script(HYPERVISOR_PROGRAM.stem))} \
+        setpriv --bounding-set=-sys_ptrace \
+{sys.executable} -c {shlex.quote(packing.script(HYPERVISOR_PROGRAM.stem))} \
 < {tmp_path}/wanted
         kill $server $machine
         sleep 0.5

@@ -51,12 +51,14 @@ def join_bridge(bridge: str, own_address: str, vm_address: str) -> None:
 
     The namespace gets the address ``own_address``, and a route to ``vm_address`` only.
     """
-    parent_pid = os.getppid()
+    # The parent's namespace is the same, but if that is sudo, opening it needs CAP_SYS_PTRACE.
+    host_netns_fd = os.open("/proc/self/ns/net", os.O_RDONLY)
+    host_netns = f"/proc/{os.getpid()}/fd/{host_netns_fd}"
     if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET):
         raise SystemExit(f"cannot make a network namespace: {os.strerror(ctypes.get_errno())}")
     veth_name = f"b2ct{os.getpid()}"
     mac = ":".join(f"{byte:02x}" for byte in b"\xfe\xff" + os.urandom(4))
-    in_parent_netns = ["nsenter", f"--net=/proc/{parent_pid}/ns/net"]
+    in_host_netns = ["nsenter", f"--net={host_netns}"]
     ip_family = ["-6"] if ":" in own_address else ["-4"]
     prefix_length = "128" if ":" in own_address else "32"
     nodad = ["nodad"] if ":" in own_address else []
@@ -72,11 +74,11 @@ def join_bridge(bridge: str, own_address: str, vm_address: str) -> None:
             "name",
             veth_name,
             "netns",
-            str(parent_pid),
+            host_netns,
         ],
         # A bridge adopts the lowest MAC address and MTU of its ports, so give this port high ones.
-        [*in_parent_netns, "ip", "link", "set", veth_name, "address", mac, "mtu", "65535"],
-        [*in_parent_netns, "ip", "link", "set", veth_name, "master", bridge, "up"],
+        [*in_host_netns, "ip", "link", "set", veth_name, "address", mac, "mtu", "65535"],
+        [*in_host_netns, "ip", "link", "set", veth_name, "master", bridge, "up"],
         ["ip", "address", "add", f"{own_address}/{prefix_length}", "dev", "eth0", *nodad],
         ["ip", "link", "set", "eth0", "up"],
         ["ip", *ip_family, "route", "add", f"{vm_address}/{prefix_length}", "dev", "eth0"],
