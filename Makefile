@@ -239,6 +239,10 @@ real-test: setup-test ## Take a new site to a running VM, with OpenNebula's real
 	@tools/setup-system tools/apt-browser.txt
 	$(MOLECULE) first_cloud
 
+.PHONY: real-one-server-test
+real-one-server-test: setup-test ## Make a cloud of one server, and add a second under a VM, with the same packages
+	$(MOLECULE) one_server
+
 real-year-test: setup-test ## Follow "Your first year", and restore across its upgrade, with the same packages
 	$(MOLECULE) first_year
 

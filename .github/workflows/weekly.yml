@@ -85,6 +85,7 @@ jobs:
           - real-services-test
           - real-grid-test
           - real-growth-test
+          - real-one-server-test
           - real-sites-test
           - real-upgrade-test
     container:

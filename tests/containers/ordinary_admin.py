@@ -24,12 +24,29 @@ Host 10.89.0.5
   User {user}
   IdentityFile "{key}"
   IdentitiesOnly yes
-Host *
-  SendEnv LANG LC_*
   StrictHostKeyChecking no
   UserKnownHostsFile /dev/null
+Host *
+  SendEnv LANG LC_*
+  StrictHostKeyChecking {checking}
+  UserKnownHostsFile "{known_hosts}"
   LogLevel ERROR
 """
+
+
+def ssh_config(known_hosts: Path | None = None) -> str:
+    """Return the admin's ssh configuration. Without ``known_hosts``, it accepts any host key."""
+    key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
+    config = _SSH_CONFIG.format(
+        user=ADMIN,
+        key=key,
+        checking="ask" if known_hosts else "no",
+        known_hosts=known_hosts or os.devnull,
+    )
+    if in_session():
+        return config
+    # Plain Molecule reaches each container through a relay, which replaces the jump host.
+    return f'Include "{Path(key).with_name("relay_config")}"\n{config}'
 
 
 def b2ct(
@@ -39,13 +56,8 @@ def b2ct(
 
     ``variables`` are added to its environment.
     """
-    key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-    config = _SSH_CONFIG.format(user=ADMIN, key=key)
-    if not in_session():
-        # Plain Molecule reaches each container through a relay, which replaces the jump host.
-        config = f'Include "{Path(key).with_name("relay_config")}"\n{config}'
     program = Path(sys.executable).with_name("b2ct")
-    with ordinary.workstation(config) as environment:
+    with ordinary.workstation(ssh_config()) as environment:
         return ordinary.run_with_sudo_password(
             [program, *args], environment | variables, cwd=cwd, capture_output=True
         )

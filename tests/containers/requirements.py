@@ -27,6 +27,7 @@ REAL_SCENARIOS = {
     "first_services": "real-services-test",
     "grid_cloud": "real-grid-test",
     "growth": "real-growth-test",
+    "one_server": "real-one-server-test",
     "two_sites": "real-sites-test",
     "upgrade": "real-upgrade-test",
 }

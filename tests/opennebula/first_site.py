@@ -17,33 +17,42 @@ from tests.containers import ordinary_admin
 from tests.containers.session import ADMIN, admin_public_key
 from tests.opennebula import which
 
-#: The tutorial runs on the workstation of tests/support/ordinary.py.
-_IS_ORDINARY = os.environ.get("MOLECULE_SCENARIO_NAME") == "first_cloud"
+#: The README's steps run on the workstation of tests/support/ordinary.py.
+_IS_ORDINARY = os.environ.get("MOLECULE_SCENARIO_NAME") in ("first_cloud", "one_server")
 _COMMANDS_THAT_LOG_IN = ("deploy", "node", "plan", "rotate", "status", "support-bundle", "verify")
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"], "my files" if _IS_ORDINARY else "workstation")
 SITE = FOLDER / "inventories/torino"
 FRONTEND_IP = "10.89.0.11"
 ENVIRONMENT = {
-    "B2CT_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
-    "ANSIBLE_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
     "B2CT_BASE_DIR": str(FOLDER / "base"),
+    "XDG_CONFIG_HOME": str(FOLDER / "config"),
     "XDG_STATE_HOME": str(FOLDER / "state"),
 }
+if _IS_ORDINARY:
+    # b2ct new stores the password, and b2ct must find it without a variable.
+    VAULT_PASSWORD_FILE = FOLDER / "config/b2ct/vault-passwords/torino"
+else:
+    VAULT_PASSWORD_FILE = FOLDER / "vault-password"
+    ENVIRONMENT["B2CT_VAULT_PASSWORD_FILE"] = str(VAULT_PASSWORD_FILE)
+    ENVIRONMENT["ANSIBLE_VAULT_PASSWORD_FILE"] = str(VAULT_PASSWORD_FILE)
 
 
 def run_unchecked(*argv: str | Path, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
     """Run a command in the workstation's folder, and return its result even if it fails.
 
-    In the scenario first_cloud, b2ct commands that log in to nodes run on a workstation where
-    nothing was prepared for b2ct (see tests/support/ordinary.py).
+    In the scenarios first_cloud and one_server, b2ct commands that log in to nodes run on a
+    workstation where nothing was prepared for b2ct (see tests/support/ordinary.py).
     """
     if _IS_ORDINARY and argv[0] == "b2ct" and argv[1] in _COMMANDS_THAT_LOG_IN:
         return ordinary_admin.b2ct(*argv[1:], cwd=FOLDER, **ENVIRONMENT)
+    environment = os.environ | ENVIRONMENT
+    if argv[0] == "ansible-vault":
+        environment["ANSIBLE_VAULT_PASSWORD_FILE"] = str(VAULT_PASSWORD_FILE)
     return subprocess.run(
         argv,
         input=stdin,
         cwd=FOLDER,
-        env=os.environ | ENVIRONMENT,
+        env=environment,
         capture_output=True,
         text=True,
         check=False,
@@ -107,7 +116,7 @@ def create_site(
     """
     if not FOLDER.exists():
         FOLDER.mkdir()
-        (FOLDER / "vault-password").write_text(secrets.token_hex(16))
+        VAULT_PASSWORD_FILE.write_text(secrets.token_hex(16))
     options = (
         "--release debian-13 --controls 1 --disk only --card eth0 --yes"
         " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
@@ -116,6 +125,11 @@ def create_site(
     if vm_range:
         options += f" --vm-range {vm_range}"
     run(*b2ct, "new", name, *options.split(), "--ssh-key", admin_public_key())
+    use_test_packages(name)
+
+
+def use_test_packages(name: str = "torino") -> None:
+    """Point a new site at the tests' package repository, and adapt its template to their guest."""
     repository = (
         f"\nopennebula:\n  repository: {which.repository_setting('address')}\n"
         f"  gpg_key: {which.repository_setting('key')}\n  gpg_fingerprint:"

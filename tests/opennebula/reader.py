@@ -94,7 +94,7 @@ def configure_ssh() -> None:
     file = FOLDER / "ssh_config"
     file.write_text(
         f"User {ADMIN}\nIdentityFile {os.environ['ANSIBLE_PRIVATE_KEY_FILE']}\nBatchMode yes\n"
-        f"UserKnownHostsFile {_KNOWN_HOSTS}\nGlobalKnownHostsFile /dev/null\n"
+        f'IdentitiesOnly yes\nUserKnownHostsFile "{_KNOWN_HOSTS}"\nGlobalKnownHostsFile /dev/null\n'
     )
     _KNOWN_HOSTS.touch()
     run("mount", "--bind", file, "/etc/ssh/ssh_config")

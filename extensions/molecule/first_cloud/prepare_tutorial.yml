@@ -14,3 +14,6 @@
 
 - name: Make the world ordinary
   ansible.builtin.import_playbook: ../shared/ordinary.yml
+  vars:
+    # As after an installation. tests/test_ordinary_user.py makes it ask.
+    test_sudo_asks: false

@@ -20,6 +20,7 @@
       ansible.builtin.replace:
         path: /etc/sudoers.d/b2ct-ada
         regexp: "NOPASSWD: "
+      when: test_sudo_asks | default(true)
 
     # A later run would find the open connection, and need no jump host.
     - name: Close the connection

@@ -7,7 +7,8 @@ all:
         packages:
           ansible_host: 10.89.0.5
           test_image: debian13
-          test_options: [--network-alias=packages.scenario.example.org]
+          # The second name is the time server of a new site.
+          test_options: [--network-alias=packages.scenario.example.org, --network-alias=pool.ntp.org]
           test_commands:
             - apt-get -qq -y --no-install-recommends install chrony >/dev/null
             - printf 'local stratum 8\nallow\n' >/etc/chrony/chrony.conf

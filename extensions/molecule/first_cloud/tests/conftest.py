@@ -56,6 +56,8 @@ def start_web_servers() -> None:
 
 def add_tenants(site: dict) -> None:
     """Add the users, a small guest for them, a source of images, and node2 as a backup server."""
+    # VMs may reach a time server with a private address only if the site gives that address.
+    site["site"]["time_servers"] = [SERVER]
     cloud = site["opennebula"]
     for name in USERS:
         key = {"SSH_PUBLIC_KEY": admin_public_key()}

@@ -1,7 +1,7 @@
-"""The tutorial with the real OpenNebula, from an empty folder to a virtual machine.
+"""The README's four steps with the real OpenNebula, from a spreadsheet to a virtual machine.
 
-The tests run in file order. The site is as `b2ct new` writes it, except for its package repository,
-and that sudo asks for a password. The workstation is that of tests/support/ordinary.py.
+The tests run in file order. The site is as `b2ct new` writes it, except for the tests' packages and
+guest. The workstation is that of tests/support/ordinary.py.
 """
 
 from __future__ import annotations
@@ -23,10 +23,20 @@ from tests.opennebula.first_site import (
     FOLDER,
     FRONTEND_IP,
     SITE,
+    VAULT_PASSWORD_FILE,
     oneadmin,
     run,
     run_on,
     run_unchecked,
+)
+from tests.opennebula.four_steps import (
+    ACCEPT_SERVERS,
+    NEW_SITE_ANSWERS,
+    assert_summary_leads_to_the_cloud,
+    hosts_of_past_vms,
+    readme_steps,
+    type_command,
+    write_server_list,
 )
 from tests.support.browser import chromium
 from tests.support.ordinary import SUDO_PASSWORD
@@ -87,29 +97,30 @@ def guest() -> Iterator[Guest]:
     oneadmin(f"onevm terminate --hard {vm.id}")
 
 
-def test_new_site_passes_check() -> None:
-    """Create the site that all later tests use. Its sudo asks for a password."""
-    first_site.create_site(VM_RANGE, hypervisors=2)
-    (SITE / "group_vars").mkdir(exist_ok=True)
-    (SITE / "group_vars/all.yml").write_text("base_sudo_nopasswd: false\n")
-    run("b2ct", "check", "torino")
+def test_first_step_writes_the_site_from_a_vendors_export() -> None:
+    """Create the site that all later tests use."""
+    write_server_list("servers.csv", {"control1": "Front-end", "node1": "Compute", "node2": "KVM"})
+    new, create_key, _ = readme_steps()
+    if VM_RANGE:
+        new += f" --vm-range {VM_RANGE}"
 
+    output = type_command(new, NEW_SITE_ANSWERS)
 
-def test_deploy_installs_configured_opennebula_version() -> None:
+    assert output.splitlines()[-1] == f"Next: {create_key}"
+    first_site.use_test_packages()
     first_site.add_image()
-    run("b2ct", "deploy", "torino")
+
+
+def test_last_step_ends_with_a_cloud_that_has_run_a_vm() -> None:
+    """The containers are the installed servers: tests/boot/test_rehearse.py has steps 2 and 3."""
+    *_, up = readme_steps()
+
+    output = type_command(up, ACCEPT_SERVERS)
+
+    assert hosts_of_past_vms() in (["node1"], ["node2"])
+    assert_summary_leads_to_the_cloud(output)
     version = yaml.safe_load((SITE / "site.yml").read_text())["opennebula"]["version"]
     assert f"OpenNebula {version}." in oneadmin("oned --version")
-
-
-def test_verify_accepts_site_with_test_vm_on_both_hosts() -> None:
-    """`b2ct verify` starts a test VM on each of the two hypervisors."""
-    lines = run_unchecked("b2ct", "verify", "torino").stdout.splitlines()
-    findings = "\n".join(line for line in lines if "  ok  " not in line)
-    print(findings)
-    assert "torino: accepted" in lines[-1], findings
-    # Verify also accepts a site if checks are skipped, so count the test VM's passes.
-    assert len([line for line in lines if line.split()[:2] == ["ok", "vm:"]]) == 2
 
 
 def test_sunstone_login_shows_monitored_hypervisor(tmp_path: Path) -> None:
@@ -195,7 +206,7 @@ def test_support_bundle_has_logs_but_no_secrets() -> None:
     assert context_secret in run_on("control1", "cat /var/log/one/oned.log")
     generated = oneadmin("find .one .ssh/id_rsa -type f -exec awk 1 {} +")
     secrets = {line.rpartition(":")[2] for line in generated.splitlines() if len(line) > 20}
-    secrets |= {context_secret, SUDO_PASSWORD} | vault_texts(SITE, FOLDER / "vault-password")
+    secrets |= {context_secret, SUDO_PASSWORD} | vault_texts(SITE, VAULT_PASSWORD_FILE)
 
     run("b2ct", "support-bundle", "torino", "-o", "bundle.tar.gz")
 

@@ -116,7 +116,12 @@ def object_state(browser: Browser, kind: str, object_id: int, field: str = "STAT
 
 
 def test_user_added_to_site_yml_can_log_in_on_every_route() -> None:
-    """The routes are the ways to log in: XML-RPC, two local ports, OneFlow and FireEdge."""
+    """The routes are the ways to log in: XML-RPC, two local ports, OneFlow and FireEdge.
+
+    From this deployment on, sudo asks for a password.
+    """
+    (SITE / "group_vars").mkdir(exist_ok=True)
+    (SITE / "group_vars/all.yml").write_text("base_sudo_nopasswd: false\n")
     file = SITE / "site.yml"
     site = yaml.safe_load(file.read_text())
     cloud = site["opennebula"]
