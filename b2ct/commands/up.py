@@ -136,7 +136,7 @@ def _deploy_and_verify(*, site: Path, vault: VaultOptions, login: Login, report_
         click.get_current_context().exit(EXIT_PROBLEMS)
     model = read_site(site).site
     say(f"Verifying the site{', with a test VM' if model.opennebula.test_template else ''}.")
-    report = verify_site(site, vault, login, html=report_file, quiet=True)
+    report = verify_site(site, vault, login, html=report_file, quiet=True, lists_skips=False)
     if fault := _fault(model, report):
         _fail(f"{fault}: see {report_file}\nFix the cause, and continue with: {rerun}")
 

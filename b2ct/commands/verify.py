@@ -148,6 +148,7 @@ def verify_site(
     sign: str | None = None,
     jobs: int = _DEFAULT_JOBS,
     quiet: bool = False,
+    lists_skips: bool = True,
 ) -> Report:
     """Run the checks, print and write the reports, and return the results."""
     from b2ct import verify
@@ -187,7 +188,9 @@ def verify_site(
     unreachable = (
         detect_unreachable_site(ask=True) if len(failed_logins) == len(fleet.targets) else None
     )
-    _print_report(report, json_file, quiet=quiet, is_unreachable=bool(unreachable))
+    _print_report(
+        report, json_file, quiet=quiet, lists_skips=lists_skips, is_unreachable=bool(unreachable)
+    )
     if junit is not None:
         write_output(junit, verify.junit(report))
     if html is not None:
@@ -200,7 +203,7 @@ def verify_site(
 
 
 def _print_report(
-    report: Report, json_file: Path | None, *, quiet: bool, is_unreachable: bool
+    report: Report, json_file: Path | None, *, quiet: bool, lists_skips: bool, is_unreachable: bool
 ) -> None:
     """Print the report as text, and write it as JSON to ``json_file`` if that is given.
 
@@ -213,6 +216,6 @@ def _print_report(
         click.echo(verify.json_text(report), nl=False)
     else:
         if not is_unreachable:
-            click.echo(verify.text(report, verbose=not quiet), nl=False)
+            click.echo(verify.text(report, verbose=not quiet, lists_skips=lists_skips), nl=False)
         if json_file is not None:
             write_output(json_file, verify.json_text(report))

@@ -18,16 +18,21 @@ from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
 _OUTCOME_LABELS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}
 
 
-def text(report: Report, *, verbose: bool = True, all_details: bool = False) -> str:
+def text(
+    report: Report, *, verbose: bool = True, all_details: bool = False, lists_skips: bool = True
+) -> str:
     """Return the report as text; without ``verbose``, passed checks are only counted.
 
     :param all_details: also explain the failures that may follow from a root cause.
+    :param lists_skips: if false, skipped checks are only counted.
     """
     same_failures = {check: checks for checks in report.failures for check in checks}
     root_causes = [check for check in report.failed if check.is_root_cause and not all_details]
     lines = list(_root_cause_lines(root_causes))
     for host in report.hosts:
-        lines += _host_lines(host, same_failures, root_causes, verbose=verbose)
+        lines += _host_lines(
+            host, same_failures, root_causes, verbose=verbose, lists_skips=lists_skips
+        )
     lines += leftovers.format_report(report.leftovers, report.not_searched).splitlines()
     lines += _reach_lines(report, verbose=verbose)
     lines.append(summary(report))
@@ -104,6 +109,7 @@ def _host_lines(
     root_causes: Sequence[Check],
     *,
     verbose: bool,
+    lists_skips: bool,
 ) -> Iterator[str]:
     """Yield a host's section of the text report: a heading, then its checks.
 
@@ -115,6 +121,8 @@ def _host_lines(
     passed = host.count(Outcome.PASSED)
     shown_journals: set[str] = set()
     for check in host.checks:
+        if check.outcome is Outcome.SKIPPED and not lists_skips:
+            continue
         if check.outcome is Outcome.FAILED and _may_be_symptom(check, root_causes):
             # Show the symptom without its remedy, which would not fix the root cause.
             symptom = shorten(re.split(r"; |\n", check.detail)[0], 100, placeholder=" …")

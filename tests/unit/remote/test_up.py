@@ -394,6 +394,16 @@ def test_site_is_not_up_without_passed_checks_and_a_vm(
     assert Path("report.html").exists()
 
 
+def test_skipped_checks_are_only_counted(up: Run, steps: Steps) -> None:
+    """A small site skips a hundred checks, among which a failed one would be lost."""
+    skipped = replace(OTHER_CHECK, title="The SAN has all paths", outcome=Outcome.SKIPPED)
+    steps.checks = (skipped, VM_STARTS)
+    result = up(*CONSENTS, "--html", "report.html")
+    assert "1 skipped" in result.output
+    assert skipped.title not in result.output
+    assert skipped.title in Path("report.html").read_text()
+
+
 def test_the_vm_check_exists(tmp_path: Path) -> None:
     refuse_unknown_checks(tmp_path / "site.yml", (VM_STARTS.ident,))
 
