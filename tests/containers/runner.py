@@ -212,7 +212,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.command == "test":
         default_scenarios = [name for name in scenarios() if name not in REAL_SCENARIOS]
         names = [options.scenario, *options.rest] if options.scenario else default_scenarios
-        if {"first_cloud", "first_year", "one_server"} & {*names}:
+        if {"first_cloud", "first_year"} & {*names}:
             which.guest_image()  # fails early if the guest image is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run_scenarios(_validate_scenarios(names), workers)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.containers.session import ADMIN
-from tests.opennebula import first_site, reader
+from tests.opennebula import first_site, reader, small_guest
 from tests.opennebula.cloud_user import Guest
 from tests.opennebula.first_site import FOLDER, FRONTEND_IP, oneadmin, run, run_on
 from tests.opennebula.four_steps import (
@@ -44,6 +44,12 @@ def running_domains(node: str) -> list[str]:
     return run_on(node, "virsh -c qemu:///system list --name").split()
 
 
+def resolves_through_nat(guest: Guest) -> bool:
+    """Return whether the guest gets an answer from the site's name server."""
+    result = guest.ssh("nslookup -type=a packages.scenario.example.org 10.89.0.1")
+    return "10.89.0.5" in result.stdout
+
+
 def test_new_writes_the_site_of_an_installed_server() -> None:
     FOLDER.mkdir(exist_ok=True)
     reader.configure_ssh()
@@ -52,7 +58,8 @@ def test_new_writes_the_site_of_an_installed_server() -> None:
 
     assert output.splitlines()[-1] == f"Next: {UP}"
     first_site.use_test_packages()
-    first_site.add_image()
+    small_guest.build(FOLDER / "small.qcow2")
+    first_site.add_image(FOLDER / "small.qcow2")
 
 
 def test_up_ends_with_a_cloud_that_has_run_a_vm() -> None:
@@ -62,9 +69,10 @@ def test_up_ends_with_a_cloud_that_has_run_a_vm() -> None:
     assert_summary_leads_to_the_cloud(output)
 
 
-def test_vm_reaches_the_outside_through_nat_and_the_servers_squid(guest: Guest) -> None:
-    assert guest.reaches("10.89.0.5", 443)
+def test_vm_reaches_its_own_hosts_squid_and_nat_but_not_its_ssh(guest: Guest) -> None:
     assert guest.reaches(FRONTEND_IP, SQUID_PORT)
+    assert resolves_through_nat(guest)
+    assert not guest.reaches(FRONTEND_IP, 22)
 
 
 def test_second_server_joins_while_the_vm_runs(guest: Guest, boot_id: str) -> None:
@@ -84,4 +92,4 @@ def test_vm_live_migrates_to_the_second_server(guest: Guest, boot_id: str) -> No
 
     assert f"one-{guest.id}" in running_domains("node1")
     assert guest.ssh(READ_BOOT_ID).stdout == boot_id
-    assert guest.reaches("10.89.0.5", 443)
+    assert resolves_through_nat(guest)
