@@ -27,7 +27,7 @@ from b2ct.clusters.fencing import FenceReport, FenceStatus
 from b2ct.clusters.pair import PairStatus
 from b2ct.clusters.san import SanStatus
 from b2ct.clusters.switch import SwitchReport
-from b2ct.commands import _image, base, prune, usb
+from b2ct.commands import _image, _usb_key, base, prune
 from b2ct.deploy import events, plan_text, view
 from b2ct.deploy.plan import Plan, Risk, Unknown
 from b2ct.deploy.results import Failure, StageEnd
@@ -158,8 +158,8 @@ def media_commands() -> dict[str, list[Any]]:
         "iso inspect": [asdict(example(IsoReport))],
         "iso verify": [asdict(example(VerifyReport))],
         "usb inspect": [asdict(example(KeyReport))],
-        "usb list": [[usb._device_as_json(example(BlockDevice))]],
-        "usb write": [usb._result_as_json(example(WriteResult))],
+        "usb list": [[_usb_key.device_as_json(example(BlockDevice))]],
+        "usb write": [_usb_key._result_as_json(example(WriteResult))],
     }
 
 

@@ -93,7 +93,7 @@ def test_additional_volume_group_appears_in_inventory_and_show(tmp_path):
     assert variables["b2ct_volumes"]["images"]["disk"] == "data"
     text = show.text(show.picture(site))
     assert "RAID 1 of a + b, 480 GB each" in text
-    assert "data: RAID 6 of 6 hard disks of 4 TB or more\n      images" in text
+    assert "data: RAID 6 of 6 hard disks of 4 TB or more; erase: blank\n      images" in text
 
 
 def test_el_installer_can_keep_volume_on_additional_disk(tmp_path):
