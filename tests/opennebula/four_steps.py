@@ -10,30 +10,19 @@ import xmlrpc.client
 from collections.abc import Mapping
 from xml.etree import ElementTree
 
-import pexpect
-
 from tests.containers import ordinary_admin
 from tests.containers.places import ROOT
 from tests.containers.session import ADMIN, admin_public_key
-from tests.opennebula.first_site import ENVIRONMENT, FOLDER, code_block, oneadmin, run_on
+from tests.opennebula.first_site import ENVIRONMENT, FOLDER, oneadmin, run_on
 from tests.opennebula.reader import TERMINAL_LOG
 from tests.support import ordinary
+from tests.support.terminal import type_in_terminal
 
 #: By the beginning of the question. Enter accepts the suggestion for any other.
 KEY_ANSWER = {"The admin's ssh public key": admin_public_key()}
 NEW_SITE_ANSWERS = KEY_ANSWER | {"Login name": ADMIN, "DNS servers": "10.89.0.1"}
 ACCEPT_SERVERS = {"Accept these servers": "yes"}
 _VENDOR_EXPORT = ROOT / "tests/data/servers/vendor-export.csv"
-#: A line that ends with a colon, after which the program falls silent.
-_QUESTION = re.compile(r"([^\r\n]+): \Z")
-_SILENCE_LIMIT_S = 3600
-
-
-def readme_steps() -> list[str]:
-    """Return the commands of the README's "Your first cloud", without their comments."""
-    section = (ROOT / "README.md").read_text().partition("\n## Your first cloud\n")[2]
-    lines = (line.partition("#")[0].strip() for line in code_block(section, "sh").splitlines())
-    return [line for line in lines if line]
 
 
 def write_server_list(name: str, roles: Mapping[str, str]) -> None:
@@ -70,33 +59,16 @@ def type_command(command: str, answers: Mapping[str, str] | None = None) -> str:
         for name, value in os.environ.items()
         if name == "ANSIBLE_PRIVATE_KEY_FILE" or not name.startswith("ANSIBLE_")
     }
-    unused = dict(answers or {})
-    output = ""
     TERMINAL_LOG.parent.mkdir(parents=True, exist_ok=True)
     with (
         ordinary.workstation(ordinary_admin.ssh_config(FOLDER / "known_hosts")) as variables,
         TERMINAL_LOG.open("a") as log,
     ):
         log.write(f"$ {command}\n")
-        environment |= ENVIRONMENT | variables | {"TERM": "dumb", "NO_COLOR": "1"}
-        terminal = pexpect.spawn(
-            "sh", ["-c", command], cwd=FOLDER, env=environment, encoding="utf-8",
-            timeout=_SILENCE_LIMIT_S, dimensions=(50, 200),
-        )  # fmt: skip
-        terminal.logfile_read = log
-        asked = set()
-        while terminal.expect([pexpect.EOF, _QUESTION], searchwindowsize=1000):
-            output += terminal.before + terminal.after
-            question = terminal.match[1]
-            assert question not in asked, f"the answer was refused: {output[-2000:]}"
-            asked.add(question)
-            beginning = next((text for text in unused if question.startswith(text)), "")
-            terminal.sendline(unused.pop(beginning, ""))
-        output += terminal.before
-        terminal.close()
-    assert terminal.exitstatus == 0, output[-6000:]
-    assert not unused, "these questions were not asked"
-    return output.replace("\r\n", "\n")
+        environment |= ENVIRONMENT | variables
+        return type_in_terminal(
+            command, answers or {}, folder=FOLDER, environment=environment, log=log
+        )
 
 
 def hosts_of_past_vms() -> list[str]:

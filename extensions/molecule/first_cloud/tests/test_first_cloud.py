@@ -34,12 +34,12 @@ from tests.opennebula.four_steps import (
     NEW_SITE_ANSWERS,
     assert_summary_leads_to_the_cloud,
     hosts_of_past_vms,
-    readme_steps,
     type_command,
     write_server_list,
 )
 from tests.support.browser import chromium
 from tests.support.ordinary import SUDO_PASSWORD
+from tests.support.project.readme import first_cloud_commands
 from tests.support.sites.vaults import vault_texts
 from tests.support.waiting import until
 
@@ -100,7 +100,7 @@ def guest() -> Iterator[Guest]:
 def test_first_step_writes_the_site_from_a_vendors_export() -> None:
     """Create the site that all later tests use."""
     write_server_list("servers.csv", {"control1": "Front-end", "node1": "Compute", "node2": "KVM"})
-    new, create_key, _ = readme_steps()
+    new, create_key, _ = first_cloud_commands()
     if VM_RANGE:
         new += f" --vm-range {VM_RANGE}"
 
@@ -113,7 +113,7 @@ def test_first_step_writes_the_site_from_a_vendors_export() -> None:
 
 def test_last_step_ends_with_a_cloud_that_has_run_a_vm() -> None:
     """The containers are the installed servers: tests/boot/test_rehearse.py has steps 2 and 3."""
-    *_, up = readme_steps()
+    *_, up = first_cloud_commands()
 
     output = type_command(up, ACCEPT_SERVERS)
 
