@@ -576,7 +576,7 @@ def paths_in(value: object, path: str) -> list[str]:
     """Return the path of a value, and those of all values in it."""
     entries = enumerate(value) if isinstance(value, list) else ()
     entries = value.items() if isinstance(value, dict) else entries
-    return [path, *(one for key, entry in entries for one in paths_in(entry, f"{path}.{key}"))]
+    return [path, *(inner for key, entry in entries for inner in paths_in(entry, f"{path}.{key}"))]
 
 
 @pytest.mark.parametrize("text", [SBD_SITE, ISCSI_SITE, HA_SITE], ids=["sbd", "iscsi", "ha"])

@@ -34,7 +34,9 @@ def devices_by_host(device: Record) -> MapOf:
 
 def passwords(value: object) -> set[str]:
     """Return the hosts that have a password. No message shows a key, which may be one, too."""
-    if not isinstance(value, dict) or any(isinstance(one, (dict, list)) for one in value.values()):
+    if not isinstance(value, dict) or any(
+        isinstance(item, (dict, list)) for item in value.values()
+    ):
         raise ValueError("is not a mapping of hosts to passwords; write {node1: PASSWORD}")
     return {str(host) for host, password in value.items() if password not in (None, "")}
 
