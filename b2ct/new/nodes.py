@@ -37,15 +37,15 @@ class Profile:
 class NewNode:
     """A node of the new site.yml. ``addresses`` are by network, and ``hardware`` is a name.
 
-    Heartbeat needs the name of its interface. If that of the NIC is unknown, the node
-    ``needs_bridge``, because b2ct names a bridge itself.
+    Heartbeat, and a NAT gateway with two links, need the names of their interfaces. ``bridged`` has
+    the networks on which the NIC's own name is unknown, and so b2ct names a bridge.
     """
 
     server: Server
     hardware: str
     addresses: Mapping[str, IPv4Address]
     is_fenced: bool
-    needs_bridge: bool
+    bridged: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -98,25 +98,33 @@ def plan_nodes(
             names[profile] = _profile_name(profile, used_names)
             used_names.add(names[profile])
         own_addresses = {"service": addresses[server.name], **storage.get(server.name, {})}
-        # --card may select a NIC by the label that it got for a header such as "NIC 2".
-        has_real_name = server.has_real_nic_name or (has_card and not server.is_nic_named)
-        has_named_interface = has_real_name or bool(own_uplink.bond_mode or server.system)
         nodes.append(
             NewNode(
                 replace(server, macs=macs),
                 names[profile],
                 own_addresses,
                 is_fenced=server.name in fenced,
-                needs_bridge=_runs_heartbeat(server, answers) and not has_named_interface,
+                bridged=tuple(_bridged(server, own_uplink, answers, has_card=has_card)),
             )
         )
     by_use = sorted(names, key=lambda profile: profile.is_beside_san)
     return Plan(tuple(nodes), {names[profile]: profile for profile in by_use})
 
 
-def _runs_heartbeat(server: Server, answers: Mapping[str, str]) -> bool:
-    is_debian = RELEASES[ReleaseId(answers["release"])].family is Family.DEBIAN
-    return "vip" in answers and Role.CONTROL in server.roles and is_debian
+def _bridged(
+    server: Server, own_uplink: Uplink, answers: Mapping[str, str], *, has_card: bool
+) -> Iterator[str]:
+    """Yield the networks on which a node of an HA pair needs a name that the list does not give."""
+    if "vip" not in answers or Role.CONTROL not in server.roles or server.has_real_nic_name:
+        return
+    link_nics = set(answer_values(answers, "ha_card"))
+    has_heartbeat = RELEASES[ReleaseId(answers["release"])].family is Family.DEBIAN
+    # --card may select a NIC by the label that it got for a header such as "NIC 2".
+    is_named = own_uplink.bond_mode or (has_card and not server.is_nic_named)
+    if (has_heartbeat or link_nics) and not is_named:
+        yield "service"
+    if link_nics & server.macs.keys():
+        yield "replica"
 
 
 def _placeholders(answers: Mapping[str, str]) -> list[Server]:

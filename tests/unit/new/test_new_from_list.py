@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.derived.cloud_resolved import virtual_networks
+from b2ct.inventory.roles import vm_network
 from b2ct.load import VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Site
 from tests.support.sites.new_command import blank_workstation, run_new
@@ -254,6 +256,19 @@ def test_heartbeat_gets_no_made_up_interface_name(
     assert site.resolved["a"].service_link.interface == interface
     assert list(virtual_networks(site)) == ["machines"]
     assert [note.hint for note in read_site(FOLDER).notes] == ["name a second network under links"]
+
+
+@pytest.mark.parametrize("release", ["debian-13", "almalinux-9"])
+@pytest.mark.parametrize(
+    ("headers", "uplinks"),
+    [("NIC1,NIC2", ["br-service", "br-replica"]), ("eno1,eno2", ["eno1", "eno2"])],
+)
+def test_gateway_with_a_second_link_gets_no_made_up_interface_name(
+    headers: str, uplinks: list[str], release: str
+) -> None:
+    text = re.sub(rf"{MAC}(\d)", rf"\g<0>,{MAC[:-1]}1\1", PAIR.replace("MAC", headers))
+    site = checked_site(text, f"--ha-card eno2 --release {release}")
+    assert vm_network.host_variables(site, site.resolved["a"])["vm_network_uplinks"] == uplinks
 
 
 def test_each_model_can_have_its_own_disk() -> None:
