@@ -137,7 +137,7 @@ def _port_problems(
 def _hardware_problems(
     facts: Mapping[str, Any], required: Mapping[str, Any]
 ) -> Iterator[dict[str, str]]:
-    """Yield problems with mounts, volumes, CPU virtualization, memory and free space."""
+    """Yield problems with mounts, volumes, NICs, CPU virtualization, memory and free space."""
     for path in facts["not_mounted"]:
         yield problem(
             f"nothing is mounted on {path}",
@@ -147,6 +147,11 @@ def _hardware_problems(
         yield problem(
             f"the volume {path} does not exist",
             "create it as described in site.yml (see lvs), or correct site.yml",
+        )
+    for nic, name in facts.get("misnamed", {}).items():
+        yield problem(
+            f"its NIC {nic} is called {name}, and the firewall or a service needs the real name",
+            f"in site.yml, write {name} for {nic} in this node's macs and hardware profile",
         )
     if required.get("virtualization") and not facts["virtualization"]:
         yield problem(

@@ -57,6 +57,10 @@ options:
     type: list
     elements: str
     default: []
+  nics:
+    description: MAC addresses by NIC name. A NIC with such an address must have that name.
+    type: dict
+    default: {}
   ports:
     description: Ports that must be free, or in use by one of the listed programs.
     type: list
@@ -174,6 +178,7 @@ from pathlib import Path
 
 from ansible.module_utils import distro
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.network.change import HostInspector
 from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import Settings
 from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_url
 
@@ -323,6 +328,14 @@ def unreadable_programs(root: Path = Path("/proc")) -> list[str]:
     return sorted(names)
 
 
+def misnamed_nics(module: AnsibleModule, macs: dict[str, str]) -> dict[str, str]:
+    """Return the kernel's name of each of these NICs that has another one."""
+    names = HostInspector(module).nics_by_mac() if macs else {}
+    return {
+        nic: names[mac.lower()] for nic, mac in macs.items() if names.get(mac.lower(), nic) != nic
+    }
+
+
 def memory_mb() -> int:
     """Return the node's memory in MiB."""
     text = Path("/proc/meminfo").read_text(encoding="ascii")
@@ -354,6 +367,7 @@ ARGUMENTS = {
     "access": {"type": "dict", "default": {}},
     "mounts": {"type": "list", "elements": "str", "default": []},
     "devices": {"type": "list", "elements": "str", "default": []},
+    "nics": {"type": "dict", "default": {}},
     "vpn_subnets": {"type": "list", "elements": "str", "default": []},
     "ports": {
         "type": "list",
@@ -405,6 +419,7 @@ def main() -> None:
             ),
             "not_mounted": [path for path in params["mounts"] if not os.path.ismount(path)],
             "no_device": [path for path in params["devices"] if not Path(path).is_block_device()],
+            "misnamed": misnamed_nics(module, params["nics"]),
             "taken": programs_by_port(
                 {f"{row['protocol']}/{row['port']}" for row in params["ports"]}
             ),

@@ -7,9 +7,14 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from b2ct.derived.cloud_resolved import nat_network
+from b2ct.derived.lvs_resolved import balanced_services, interface_on, vip_networks
+from b2ct.derived.pair import pair_of
+from b2ct.derived.reach import guest_facing_interfaces
 from b2ct.derived.sources import package_access, proxy_for, repository_indexes
-from b2ct.derived.vpn import tunnel_subnets
-from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
+from b2ct.derived.vpn import nat_gateways, tunnel_subnets
+from b2ct.derived.wiring import wirings
+from b2ct.model import HaEngine, ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as port_numbers
 from b2ct.model.nodes.requirements import requirements
 from b2ct.model.service import Secret
@@ -38,8 +43,8 @@ _PORTS_BY_ROLE: Final[dict[Role, tuple[tuple[int, str, tuple[str, ...]], ...]]] 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return what the role ``precheck`` verifies on a node before a deployment.
 
-    That is its OS release, name resolution, access to repositories, mounts, DRBD devices, free
-    service ports, virtualization support and memory.
+    That is its OS release, name resolution, access to repositories, mounts, DRBD devices, NIC
+    names, free service ports, virtualization support and memory.
     """
     repositories = repository_indexes(site, node)
     # With a proxy, the node resolves only the proxy's name; the proxy resolves the rest.
@@ -85,7 +90,25 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
     if subnets := tunnel_subnets(site, node.name):
         variables["precheck_vpn_subnets"] = [str(subnet) for subnet in subnets]
+    if nics := sorted(node.macs.keys() & _interfaces_used_by_name(site, node)):
+        variables["precheck_nics"] = {nic: node.macs[nic] for nic in nics}
     return variables
+
+
+def _interfaces_used_by_name(site: Site, node: ResolvedNode) -> set[str | None]:
+    """Return the interface names that nftables, Heartbeat, keepalived and OpenNebula are given."""
+    names: set[str | None] = {*guest_facing_interfaces(site, node)}
+    uplinks = [link.interface for link in node.links if link.ipv4 is not None]
+    if len(uplinks) > 1 and nat_network(site) and node.name in nat_gateways(site):
+        names.update(uplinks)
+    if (pair := pair_of(site, node)) and pair.engine is HaEngine.HEARTBEAT:
+        names.update(pair.link(node, network).interface for network in pair.links)
+    if site.lvs and node.name in site.lvs.directors:
+        networks = vip_networks(balanced_services(site))
+        names.update(interface_on(node, network) for network in networks)
+    if Role.HYPERVISOR in node.roles:
+        names.update(wiring.phydev for wiring in wirings(site).values())
+    return names
 
 
 def _is_ip_address(name: str) -> bool:

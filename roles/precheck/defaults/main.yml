@@ -8,6 +8,7 @@ precheck_logins: {}
 precheck_access: {}
 precheck_mounts: []
 precheck_devices: []
+precheck_nics: {}
 precheck_vpn_subnets: []
 precheck_ports: []
 precheck_virtualization: false

@@ -50,6 +50,9 @@ argument_specs:
         type: list
         elements: str
         description: Block devices that must exist.
+      precheck_nics:
+        type: dict
+        description: MAC addresses by NIC name. A NIC with such an address must have that name.
       precheck_vpn_subnets:
         type: list
         elements: str

@@ -10,6 +10,7 @@
     access: "{{ precheck_access }}"
     mounts: "{{ precheck_mounts }}"
     devices: "{{ precheck_devices }}"
+    nics: "{{ precheck_nics }}"
     vpn_subnets: "{{ precheck_vpn_subnets }}"
     ports: "{{ precheck_ports }}"
     virtualization: "{{ precheck_virtualization }}"

@@ -364,6 +364,15 @@ def test_unreadable_port_owner_is_accepted_if_expected_program_is_hidden() -> No
     ]
 
 
+def test_nic_with_another_name_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    mac = "52:54:00:00:01:0"
+    names = {f"{mac}1": "ens1f0", f"{mac}2": "eno2"}
+    monkeypatch.setattr(module.HostInspector, "nics_by_mac", lambda _: names)
+    misnamed = module.misnamed_nics(None, {f"eno{port}": f"{mac}{port}" for port in (1, 2, 3)})
+    (message,) = problem_messages({"misnamed": misnamed})
+    assert "eno1 is called ens1f0" in message
+
+
 def test_wrong_major_os_release_is_reported() -> None:
     release = {"ID": "debian", "VERSION_ID": "13", "PRETTY_NAME": "Debian GNU/Linux 13"}
     assert problem_messages({"release": release}, family="debian", major=12) == [
