@@ -178,7 +178,7 @@ def _erase_lines(nodes: Sequence[ResolvedNode]) -> Iterator[str]:
         scope = f" of {', '.join(disks[Erase.BLANK])}" if len(disks) > 1 else ""
         yield f"uses only blank disks{scope}: at a disk with data, it stops and erases nothing"
         places = " or ".join(sorted(blank_settings))
-        yield f"  to allow used disks, write erase: anything below {places} in site.yml and rebuild"
+        yield f"  for used disks, write erase: anything below {places} in their nodes and rebuild"
 
 
 def _node_names_by_release(nodes: Sequence[ResolvedNode]) -> dict[Release, str]:

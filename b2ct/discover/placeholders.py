@@ -20,6 +20,7 @@ _GENERATED_KEYS: Final = {
     "control": {"roles", "hardware", "nics", "attach", "volumes", "fence", "addresses"},
     "node": {"roles", "hardware", "fence", "addresses"},
 }
+_USED_DISK: Final = {"erase": "anything"}
 #: The keys of site.yml whose values are node names, and those of the sections with such keys.
 NODE_VALUE_KEYS: Final = frozenset({"node", "nodes", "arbitrator", "servers", "directors"})
 NODE_SECTION_KEYS: Final = frozenset({"nodes", "hosts", "weights"})
@@ -74,7 +75,9 @@ class Placeholders:
     def _is_as_generated(self, name: str) -> bool:
         """Return whether a node has the name, settings and address that `b2ct new` gives."""
         numbered = re.fullmatch(r"(control|node)([1-9]\d*)", name)
-        if not numbered or self._raw_nodes[name].keys() - _GENERATED_KEYS[numbered[1]]:
+        written = self._raw_nodes[name]
+        keys = written.keys() - ({"disk"} if written.get("disk") == _USED_DISK else set())
+        if not numbered or keys - _GENERATED_KEYS[numbered[1]]:
             return False
         node = self._site.resolved[name]
         if numbered[1] == "control":

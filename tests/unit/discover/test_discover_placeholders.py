@@ -152,6 +152,12 @@ def test_list_with_the_known_front_end_replaces_the_other_placeholders(admin: Ad
     assert summary(nodes) == "control1 co 11, beta hy 32, node2 hy 22"
 
 
+def test_only_the_servers_of_the_placeholders_get_their_consent_to_erase(admin: Admin) -> None:
+    run_new(admin, "--used-disks")
+    nodes = nodes_after(admin, f"{THREE}delta,kvm,,{MAC_D}")
+    assert [node.get("disk") for node in nodes.values()] == [*[{"erase": "anything"}] * 3, None]
+
+
 def test_references_follow_the_new_name_and_services_keep_their_node(admin: Admin) -> None:
     run_new(admin, "--services", "squid,rocci")
     edit(admin, "rocci:\n", "rocci:\n  node: control1  # stays\n")

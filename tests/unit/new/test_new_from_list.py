@@ -397,6 +397,15 @@ def test_site_file_and_show_say_what_may_be_erased(options: str, erase: str) -> 
     assert f"erase: {erase}" in b2ct("show", "torino").stdout
 
 
+def test_node_added_by_hand_has_no_consent_to_erase() -> None:
+    checked_site(THREE, "--used-disks")
+    with (FOLDER / "site.yml").open("a") as file:
+        file.write("  delta: {serial: CZ4, addresses: {service: 192.0.2.34}}\n")
+    erase = [node.disk.erase for node in load_site(FOLDER).resolved.values()]
+    assert erase == ["anything", "anything", "anything", "blank"]
+    assert b2ct("check", "torino").output.count("erased without a question") == 1
+
+
 @pytest.mark.usefixtures("terminal")
 def test_without_a_list_the_disk_question_also_asks_whether_it_is_used() -> None:
     result = run_with_list("", answers="\n" * 10 + "ssd 480GB used\n" + "\n" * 3)
