@@ -37,9 +37,10 @@ _SECRET_OPTIONS = {
     "realm": {"--one-time-password": ("a one-time password", _LATER)},
 }
 _PIPE_INTO = r"\|\s*(?:sudo +|chroot +\S+ +)?(?:\S*/)?"
-_CHPASSWD = r"chpasswd\b(?!.*\s(?:-e|--encrypted)\b)"
+_CHPASSWD = r"chpasswd\b(?![^;&|#]*\s(?:-e|--encrypted)\b)"
 #: A password that the server draws for itself is not on the medium.
-_NOT_RANDOM = r"^(?!.*(?:openssl rand|/dev/u?random|pwgen|uuidgen))"
+_RANDOM = r"(?:openssl rand|/dev/u?random|pwgen|uuidgen)"
+_NOT_RANDOM = rf"^(?!.*{_RANDOM}(?:[^;&#]*\||.*\$).*passwd|.*<<.*{_RANDOM})"
 _SCRIPT_SECRET = re.compile(
     rf"{_NOT_RANDOM}.*(?:{_PIPE_INTO}(?:{_CHPASSWD}|passwd\b.*--stdin)|\b{_CHPASSWD}.*<<)"
     r"|useradd\b[^;&|]*\s-p\s+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----"
