@@ -14,7 +14,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands import _discover_prompts as prompts
 from b2ct.commands._list_options import list_options
-from b2ct.commands._options import json_option, print_json, site_argument
+from b2ct.commands._options import consent_option, json_option, print_json, site_argument
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
@@ -75,6 +75,7 @@ def _number_and_bmc(value: str) -> tuple[int, str]:
 )
 @list_options
 @click.option("--yes", is_flag=True, help="Accept the suggested values without prompting.")
+@consent_option("With --yes, replace the untouched nodes of a site that is not new.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
 @json_option()
 def command(
@@ -88,6 +89,7 @@ def command(
     columns: Mapping[str, str],
     sheet: str | None,
     yes: bool,
+    consent: bool,
     dry_run: bool,
     as_json: bool,
 ) -> None:
@@ -113,7 +115,7 @@ def command(
       b2ct discover servers.csv torino --like node1 --dry-run
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
-    from b2ct.commands._discover_use import is_deployed, sign_of_use
+    from b2ct.commands._discover_use import is_deployed, refuse_replacing, sign_of_use
     from b2ct.commands._media import site_as_argument
     from b2ct.discover import (
         Options,
@@ -184,6 +186,8 @@ def command(
     should_write = new_text != old_text and not dry_run
     if should_write:
         prompts.confirm_write(file, interactive=interactive, yes=yes)
+        if not (interactive or consent):
+            refuse_replacing(file, old_site, new_site, nodes.values())
         bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
         write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:

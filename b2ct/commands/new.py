@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._discover_prompts import prompt_choice
+from b2ct.commands._discover_use import mark_as_new
 from b2ct.commands._list_options import list_options
 from b2ct.commands._media import site_as_argument
 from b2ct.commands._new_prompts import prompt_for_bmc_passwords, prompt_for_missing
@@ -168,6 +169,8 @@ def command(
     with new_site_vault(vault, vault_file) as site_vault:
         encrypted_vault = site_vault.encrypt(vault_text(new_site, bmc_passwords=passwords))
         written_files = write_site(texts, vault_file, encrypted_vault)
+    if not servers:
+        mark_as_new(file, new_site)
     for path in written_files:
         click.echo(f"wrote {path}")
     if site_vault.stored_file:

@@ -26,7 +26,7 @@ class Admin:
     def run(self, content: str | bytes, *options: str, name: str = "list.csv") -> Result:
         """Write the list to the file ``name``, and run ``b2ct discover --yes`` on it."""
         Path(name).write_bytes(content.encode() if isinstance(content, str) else content)
-        arguments = ["discover", name, "site.yml", "--yes", *options]
+        arguments = ["discover", name, str(self.site), "--yes", *options]
         return CliRunner().invoke(main, arguments, catch_exceptions=False)
 
     def changed_nodes(

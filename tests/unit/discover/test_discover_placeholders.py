@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import time
 from pathlib import Path
 from typing import Any
 
@@ -48,7 +49,7 @@ def run_new(admin: Admin, *options: str) -> None:
     arguments = [*answers.split(), "--ssh-key", KEY, "--disk", "ssd 480GB", *options]
     result = CliRunner().invoke(main, arguments)
     assert result.exit_code == 0, result.output
-    admin.site.write_text(Path("inventories/first/site.yml").read_text())
+    admin.site = Path("inventories/first/site.yml")
 
 
 def edit(admin: Admin, old: str, new: str) -> None:
@@ -139,9 +140,25 @@ def test_only_the_admin_lets_a_part_of_the_servers_replace_nodes(
     content = f"{HEADER}beta,{role},192.0.2.32,{MAC_B}"
     assert "--like" in admin.expect_refusal(content)
     monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
-    result = CliRunner().invoke(main, ["discover", "list.csv", "site.yml"], input="\n1\ny\n")
+    result = CliRunner().invoke(main, ["discover", "list.csv", "first"], input="\n1\ny\n")
     assert "replaces the placeholder" in result.stdout
     assert "  beta:" in admin.site.read_text()
+
+
+@pytest.mark.parametrize("content", [THREE, "host,IP,serial\nnode2,192.0.2.42,CZ1"])
+@pytest.mark.parametrize("is_copy", [True, False])
+def test_yes_replaces_no_node_that_may_have_been_deployed_from_elsewhere(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch, content: str, is_copy: bool
+) -> None:
+    run_new(admin)
+    if is_copy:
+        admin.site = admin.site.rename("site.yml")
+    else:
+        tomorrow = time.time() + 24 * 3600
+        monkeypatch.setattr(time, "time", lambda: tomorrow)
+    assert "add --consent" in admin.expect_refusal(content)
+    assert admin.run(content, "--dry-run").exit_code == 0
+    assert admin.changed_nodes(content, "--consent")
 
 
 def test_list_with_the_known_front_end_replaces_the_other_placeholders(admin: Admin) -> None:
@@ -272,7 +289,7 @@ def test_service_tag_is_added_to_the_node_with_that_name_or_address(admin: Admin
 def test_each_row_gets_its_hardware(admin: Admin, content: str, vacant: bool) -> None:
     lines = TWO_KINDS.splitlines(keepends=True)
     admin.site.write_text("".join(line for line in lines if not (vacant and "macs:" in line)))
-    nodes = nodes_after(admin, content)
+    nodes = nodes_after(admin, content, "--consent")
     assert (nodes["a"]["hardware"], nodes["b"]["hardware"]) == ("server", "big")
     assert nodes["b"].get("macs") == ({"ens1f0": MAC_B} if MAC_B in content else None)
     assert len(nodes) == (2 if vacant else 4)
