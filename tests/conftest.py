@@ -51,6 +51,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config_home = tempfile.TemporaryDirectory(prefix="b2ct-config-")
     config.add_cleanup(config_home.cleanup)
     os.environ["XDG_CONFIG_HOME"] = config_home.name
+    os.environ["XDG_STATE_HOME"] = f"{config_home.name}/state"  # it records new sites there
     os.environ.pop("SUDO_USER", None)
     if not hasattr(config, "workerinput"):  # only in xdist's main process
         config.pluginmanager.register(Guard(config.rootpath))
