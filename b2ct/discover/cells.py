@@ -94,6 +94,12 @@ def is_mac(cell: str) -> bool:
     return _MAC.fullmatch(cell) is not None
 
 
+def split_macs(cell: str) -> list[str]:
+    """Return the MAC addresses of a cell that has nothing else; otherwise the whole cell."""
+    macs = [match[0] for match in _MAC.finditer(cell)]
+    return macs if macs and re.fullmatch(r"[ ,;/|+]*", _MAC.sub("", cell)) else [cell]
+
+
 def is_surely_mac(cell: str) -> bool:
     """Return whether a cell is a MAC address, and cannot be a serial or order number."""
     return is_mac(cell) and not re.fullmatch(r"[0-9A-Fa-f]{12}|\d{4,}(?:[ -]\d+)+", cell)

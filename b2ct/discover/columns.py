@@ -81,7 +81,27 @@ def read_columns(
             message = f"{column.label!r} has names of nodes, such as {node_names[0]}"
             hint = f"give {column.option('node')} or {column.option('ignore')}"
             raise sheet.refusal(header.line, message, hint)
-    return header, tuple(columns), rows
+    return header, tuple(_split_mac_column(columns, resolver)), rows
+
+
+def _split_mac_column(columns: list[Column], resolver: NameResolver) -> list[Column]:
+    """Read a column with several MAC addresses per cell like columns "MAC 1", "MAC 2" and so on.
+
+    It must be the only column about NICs, and must not be named after one.
+    """
+    nic_columns = [column for column in columns if column.use in (ColumnUse.MAC, ColumnUse.NIC)]
+    if len(nic_columns) != 1 or resolver.is_nic(nic_columns[0].nic):
+        return columns
+    (column,) = nic_columns
+    count = max((len(cells.split_macs(value)) for value in column.values), default=0)
+    if count < 2:
+        return columns
+    parts = [
+        replace(column, header=f"{column.label} #{i + 1}", nic=f"MAC{i + 1}", mac_index=i)
+        for i in range(count)
+    ]
+    position = columns.index(column)
+    return [*columns[:position], *parts, *columns[position + 1 :]]
 
 
 def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, ...]]:
@@ -227,7 +247,7 @@ def _classify_column(column: Column, resolver: NameResolver) -> Column:
         return replace(column, use=use, nic=nic if use is ColumnUse.MAC else "", rank=-1)
     if key in (ColumnUse.NODE, ColumnUse.SERIAL, ColumnUse.MODEL, ColumnUse.BMC):
         return replace(column, use=ColumnUse(key))
-    has_clear_macs = any(map(cells.is_surely_mac, values))
+    has_clear_macs = any(cells.is_surely_mac(cells.split_macs(value)[0]) for value in values)
     for use, pattern_pair in HEADER_PATTERNS.items():
         for rank, pattern in enumerate(pattern_pair, 1):
             if re.fullmatch(pattern, key) and not (use is ColumnUse.HARDWARE and has_clear_macs):

@@ -55,6 +55,8 @@ class Column:
     has_bmcs: bool = False
     #: The cells that are not empty.
     values: tuple[str, ...] = ()
+    #: Which of the MAC addresses in each cell is that of ``nic``; None if a cell may have only one.
+    mac_index: int | None = None
 
     @property
     def label(self) -> str:

@@ -306,7 +306,14 @@ class _ListReader:
 
     def _parse_mac(self, row: Row, column: Column) -> str:
         """Return the MAC address in a cell, or empty; record a problem if it is a duplicate."""
-        mac = self._parse_cell(row, column, cells.read_mac)
+
+        def read_own_mac(cell: str) -> str:
+            macs = (
+                [cell] if column.mac_index is None else cells.split_macs(cell)[column.mac_index :]
+            )
+            return cells.read_mac(macs[0]) if macs else ""
+
+        mac = self._parse_cell(row, column, read_own_mac)
         self._check_unique(row.line, "MAC address", mac)
         return mac or ""
 

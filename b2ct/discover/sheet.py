@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from b2ct.discover.cells import clean_cell, has_mac, is_mac
+from b2ct.discover.cells import clean_cell, has_mac, is_mac, split_macs
 from b2ct.discover.headers import is_serial_header
 from b2ct.discover.size import MAX_WORKBOOK_BYTES, SAVE_ONLY_LIST_HINT, require_small_table
 from b2ct.errors import B2ctError, Problem, ProblemsError
@@ -163,9 +163,11 @@ def _detect_separator(lines: list[str]) -> str:
     sample_lines = sample_lines or [line for line in lines if line.strip()]
 
     def score(separator: str) -> tuple[int, int]:
-        """Return (MAC address cells, all cells) that this separator gives, as counts."""
+        """Return (isolated MAC addresses, all cells) that this separator gives, as counts."""
         cells = [cell.strip(' "') for cell in separator.join(sample_lines).split(separator)]
-        return sum(is_mac(clean_cell(cell)) for cell in cells), len(cells)
+        return sum(is_mac(mac) for cell in cells for mac in split_macs(clean_cell(cell))), len(
+            cells
+        )
 
     def is_in_half_of_lines(separator: str) -> bool:
         return 2 * sum(separator in line for line in sample_lines) >= len(sample_lines)

@@ -202,3 +202,21 @@ def test_roles_are_read_as_people_write_them(cell: str, roles: str) -> None:
 @pytest.mark.parametrize("cell", ["storage", "compute/storage", "not control", "node"])
 def test_unknown_role_is_refused_even_if_no_row_has_a_known_one(read: Read, cell: str) -> None:
     assert f"{cell!r} is not a role" in refusal(read, f"host,role\na,{cell}")
+
+
+@pytest.mark.parametrize("header", ["macs", "MAC addresses", "NICs"])
+@pytest.mark.parametrize("between", [", ", " / ", " ", "\n"])
+def test_cell_may_have_the_mac_addresses_of_several_nics(
+    read: Read, header: str, between: str
+) -> None:
+    macs = [f"52:54:00:20:09:0{port}" for port in range(4)]
+    text = f'host;{header};note\na;"{between.join(macs)}";new\nb;{MAC_A}{between.strip()} {MAC_B};'
+    first, second = read(text).servers
+    assert list(first.macs.values()) == macs
+    assert second.macs == {"MAC1": MAC_A, "MAC2": MAC_B}
+
+
+def test_each_mac_address_of_a_cell_is_checked(read: Read) -> None:
+    start = f"host,MAC\na,{MAC_A} {MAC_B}\nb,"
+    assert f"{MAC_B} is also in line 2" in refusal(read, start + MAC_B)
+    assert "list.csv:3: MAC" in refusal(read, f"{start}{MAC_C} 52:54:00:20:09")
