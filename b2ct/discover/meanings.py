@@ -16,6 +16,7 @@ from b2ct.discover.headers import (
     ColumnUse,
     NameResolver,
     header_key,
+    is_bmc_name,
     is_management_name,
     qualifiers,
 )
@@ -32,6 +33,7 @@ _SHARED_WORDS: Final = GATEWAY_WORDS | NETMASK_WORDS | {"dns", "nameserver", "nt
 _DESCRIPTIONS: Final = {
     ColumnUse.NODE: "the server's host name",
     ColumnUse.ROLE: "its role in the cloud",
+    ColumnUse.MODEL: "the server's model",
     ColumnUse.ADDRESS: "the server's own address",
     ColumnUse.BMC: "the address of its BMC",
     ColumnUse.MAC: "the MAC address of one of its NICs",
@@ -125,6 +127,8 @@ def _possible_uses(
         return (column.use,)
     if column.use is ColumnUse.IGNORE:
         return _possible_uses_of_unknown(column, columns, resolver)
+    if column.use is ColumnUse.BMC and _may_hold_mainboards(column):
+        return (ColumnUse.MODEL, ColumnUse.BMC, ColumnUse.IGNORE)
     is_management = is_management_name(column.header)
     if column.use is ColumnUse.BMC:
         has_two_meanings = is_management and resolver.may_be_of_nodes(column.values)
@@ -136,6 +140,13 @@ def _possible_uses(
     if any(_names_other_bmcs(other, column) for other in columns):
         return (ColumnUse.ADDRESS,)
     return (ColumnUse.ADDRESS, ColumnUse.BMC)
+
+
+def _may_hold_mainboards(column: Column) -> bool:
+    """Return whether only the word "board" suggests BMCs, and no address or name in the column."""
+    return qualifiers(column.header) - {"name"} == {"board"} and not any(
+        is_bmc_name(value) or re.search(r"\.\w+\.|:", value) for value in column.values
+    )
 
 
 def _possible_uses_of_unknown(

@@ -220,3 +220,12 @@ def test_each_mac_address_of_a_cell_is_checked(read: Read) -> None:
     start = f"host,MAC\na,{MAC_A} {MAC_B}\nb,"
     assert f"{MAC_B} is also in line 2" in refusal(read, start + MAC_B)
     assert "list.csv:3: MAC" in refusal(read, f"{start}{MAC_C} 52:54:00:20:09")
+
+
+def test_column_named_board_may_hold_mainboards(read: Read) -> None:
+    text = "host,Board,IPMI IP\na,X12DPi-NT6,198.51.100.5"
+    assert "--column 'Board=model' or --column 'Board=board'" in refusal(read, text)
+    (server,) = read(text, lambda *_: 0).servers
+    assert (server.model, server.board) == ("X12DPi-NT6", "198.51.100.5")
+    for bmc in ("198.51.100.5", "a.oob.example.org", "a-ipmi"):
+        assert read(f"host,Board\na,{bmc}").servers[0].board == bmc
