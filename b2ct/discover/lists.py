@@ -29,6 +29,10 @@ _SHARED_SERIAL_HINT: Final = ", or if servers share it, leave it out with --colu
 _TOTALS_LABEL: Final = re.compile(
     r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b(?![.-]\w)", re.IGNORECASE
 )
+_STATUS_HEADER: Final = re.compile(r"(lifecycle |asset |device )?stat(us|e|o|ut)", re.IGNORECASE)
+_RETIRED_STATUS: Final = re.compile(
+    r"decommission(ing|ed)|retired|disposed|scrapped|failed|broken|dead|defective", re.IGNORECASE
+)
 #: The answers for a role that b2ct does not know.
 _ROLE_MEANINGS: Final = {
     "control (the front-end)": "control",
@@ -171,7 +175,13 @@ class _ListReader:
             raise ValueError(f"{error}; {options}") from None
 
     def _is_wanted(self, server_rows: Sequence[Row]) -> bool:
-        """Return whether to keep a server; record it in ``left_out`` if its role says no."""
+        """Return whether to keep a server; record it in ``left_out`` if it is not for the site."""
+        for column in self.columns:
+            statuses = [row[column.index] for row in server_rows]
+            is_status = column.rank >= 0 and _STATUS_HEADER.fullmatch(column.header)
+            if is_status and all(map(_RETIRED_STATUS.fullmatch, statuses)):
+                self.left_out |= {row.line: f"status {statuses[0]}" for row in server_rows}
+                return False
         for row in server_rows:
             role = self._cell(row, ColumnUse.ROLE)
             if self._meaning_of_role.get(role.lower()) == ColumnUse.IGNORE:
@@ -238,8 +248,10 @@ class _ListReader:
         """
         filled_cells = [cell for cell in row.cells if cell]
         used_columns = [column for column in self.columns if column.use is not ColumnUse.IGNORE]
+        if row.is_struck_out:
+            self.left_out[row.line] = "struck out"
         # "#" starts a comment, except in "#1" and in spreadsheet errors such as "#N/A".
-        if re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):
+        elif re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):
             self.left_out[row.line] = "a comment"
         elif not any(map(cells.may_be_mac, filled_cells)) and (
             all(cells.is_empty(row[column.index]) for column in used_columns)

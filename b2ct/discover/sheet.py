@@ -44,6 +44,7 @@ class Row:
 
     line: int
     cells: tuple[str, ...]
+    is_struck_out: bool = False
 
     def __getitem__(self, column: int) -> str:
         return self.cells[column] if column < len(self.cells) else ""
@@ -198,18 +199,22 @@ def _read_workbook(content: bytes, source: Path) -> dict[str, tuple[bool, tuple[
     try:
         with warnings.catch_warnings(action="ignore"):  # about styles and extensions
             sheets = Workbook(content, str(source)).sheets()
-            return {title: (visible, tuple(_sheet_rows(cells))) for title, visible, cells in sheets}
+            return {
+                title: (visible, tuple(_sheet_rows(cells, struck_lines)))
+                for title, visible, cells, struck_lines in sheets
+            }
     except B2ctError:
         raise
     except Exception:  # openpyxl lets any zip, XML or internal exception through
         raise B2ctError(f"{source} is damaged, or is not an .xlsx workbook", _RESAVE_HINT) from None
 
 
-def _sheet_rows(rows: dict[int, dict[int, str]]) -> Iterator[Row]:
+def _sheet_rows(rows: dict[int, dict[int, str]], struck_lines: set[int]) -> Iterator[Row]:
     """Yield the rows of a sparse {line: {column: text}} table, padded to the same width."""
     width = max((max(cells) for cells in rows.values()), default=0)
     for line, cells in sorted(rows.items()):
-        yield Row(line, tuple(cells.get(column, "") for column in range(1, width + 1)))
+        texts = tuple(cells.get(column, "") for column in range(1, width + 1))
+        yield Row(line, texts, line in struck_lines)
 
 
 def _titles_with(is_wanted: Callable[[str], bool], sheets: dict[str, tuple[Row, ...]]) -> list[str]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import io
 import re
 import zipfile
+from collections import Counter
 from collections.abc import Iterator
 from typing import IO, Any, Final
 from xml.etree.ElementTree import iterparse
@@ -129,6 +130,10 @@ class Workbook:
             archive.read(strings.PartName[1:])  # checks the part's limits
         styles = archive.read(ARC_STYLE) if ARC_STYLE in archive.NameToInfo else b"<styleSheet/>"
         self._styles = Stylesheet.from_tree(fromstring(styles))
+        struck_fonts = {i for i, font in enumerate(self._styles.fonts) if font.strike}
+        self._struck_styles = {
+            i for i, style in enumerate(self._styles.cell_styles) if style.fontId in struck_fonts
+        }
         reader.read_strings()
 
     def _scan_sheet(self, part: str) -> list[tuple[range, range]]:
@@ -151,12 +156,17 @@ class Workbook:
             merged_ranges.append((rows, columns))
         return merged_ranges
 
-    def sheets(self) -> Iterator[tuple[str, bool, Cells]]:
-        """Yield each sheet's title, whether it is visible, and its non-empty cells."""
+    def sheets(self) -> Iterator[tuple[str, bool, Cells, set[int]]]:
+        """Yield each sheet's title, whether it is visible, its non-empty cells, and struck rows.
+
+        A row counts as struck out if most of its cells are.
+        """
         for sheet, part in self._sheets:
             rows: Cells = {}
             width = 0
-            for row_number, column, text in self._read_cells(part):
+            struck_counts: Counter[int] = Counter()
+            for row_number, column, text, style_id in self._read_cells(part):
+                struck_counts[row_number] += style_id in self._struck_styles
                 self._count_chars(text)
                 if row_number not in rows or column > width:
                     width = max(width, column)
@@ -164,9 +174,10 @@ class Workbook:
                     require_small_table(self._file, len(rows), width, self._cell_count)
                 rows[row_number][column] = text
             self._cell_count += len(rows) * width
+            struck_rows = {line for line in rows if 2 * struck_counts[line] > len(rows[line])}
             for row_numbers, columns in self._merged_ranges[part]:
                 self._apply_merged_range(rows, row_numbers, columns)
-            yield sheet.name, sheet.state == "visible", rows
+            yield sheet.name, sheet.state == "visible", rows, struck_rows
 
     def _apply_merged_range(self, rows: Cells, lines: range, columns: range) -> None:
         """Repeat a merged cell's text in each row that it spans, in its first column only.
@@ -190,8 +201,8 @@ class Workbook:
         self._char_count += len(text)
         require_at_most(self._file, self._char_count, _MAX_TOTAL_CHARS, "characters of text")
 
-    def _read_cells(self, part: str) -> Iterator[tuple[int, int, str]]:
-        """Yield the row, column and text of each non-empty cell of a sheet."""
+    def _read_cells(self, part: str) -> Iterator[tuple[int, int, str, int]]:
+        """Yield the row, column, text and style of each non-empty cell of a sheet."""
         parser = WorkSheetParser(
             None,
             self._reader.shared_strings,
@@ -208,7 +219,7 @@ class Workbook:
             elif (event, element.tag) == ("end", CELL_TAG):
                 cell = parser.parse_cell(element)
                 if text := self._cell_text(cell, is_formula=element.find(FORMULA_TAG) is not None):
-                    yield cell["row"], cell["column"], text
+                    yield cell["row"], cell["column"], text, cell["style_id"]
             if event == "end" and element.tag in (CELL_TAG, ROW_TAG):
                 element.clear()
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import openpyxl
 import pytest
+from openpyxl.styles import Font
 
 from b2ct.discover import ServerList, describe_columns, read_list
 from b2ct.discover.cells import read_roles
@@ -229,3 +231,23 @@ def test_column_named_board_may_hold_mainboards(read: Read) -> None:
     assert (server.model, server.board) == ("X12DPi-NT6", "198.51.100.5")
     for bmc in ("198.51.100.5", "a.oob.example.org", "a-ipmi"):
         assert read(f"host,Board\na,{bmc}").servers[0].board == bmc
+
+
+def test_retired_servers_are_left_out(read: Read) -> None:
+    text = "Name,Status,S/N\na,Active,CZ1\nb,Decommissioning,CZ2\nc,Offline,CZ3\nd,retired,CZ4"
+    server_list = read(text)
+    assert [server.node for server in server_list.servers] == ["a", "c"]
+    assert server_list.left_out == {3: "status Decommissioning", 5: "status retired"}
+    assert len(read(text, Status="ignore").servers) == 4
+
+
+def test_struck_out_rows_are_left_out(tmp_path: Path) -> None:
+    book = openpyxl.Workbook()
+    for row in (["Name", "S/N", "Note"], ["a", "CZ1", "order a fan"], ["b", "CZ2", "sold"]):
+        book.active.append(row)
+    for cell in ("C2", "A3", "B3"):
+        book.active[cell].font = Font(strike=True)
+    book.save(tmp_path / "list.xlsx")
+    server_list = read_list(tmp_path / "list.xlsx", None, {})
+    assert [server.node for server in server_list.servers] == ["a"]
+    assert server_list.left_out == {3: "struck out"}
