@@ -116,6 +116,7 @@ def test_common_mac_address_notations_are_normalized(admin: Admin, mac: str) -> 
         "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BMC_MAC},{MAC_A}",
         "OpenManage": "Device Name,Service Tag,Model,NIC.Embedded.1-1-1,NIC.Embedded.2-1-1\n"
         f"node4,CZ4,PowerEdge R650,{MAC_A},{MAC_B}",
+        "two in a cell": f"node,serial,MACs\nnode4,CZ4,{MAC_A} / {MAC_B}",
         "port of a switch": f"node,serial,port,mac\nnode4,CZ4,Gi1/0/4,{MAC_A}",
         "node beats name": f"name,node,serial,eno1\nada,node4,CZ4,{MAC_A}",
     }
