@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import shutil
 import subprocess
-import time
 from collections.abc import Container
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -18,22 +17,18 @@ if TYPE_CHECKING:
     from b2ct.model import ResolvedNode, Site
 
 _CREATED_FILE: Final = "created"
-#: Too short to install and deploy a site from another workstation.
-_NEW_FOR_S: Final = 15 * 60
 
 
 def mark_as_new(file: Path, site: Site) -> None:
-    """Record that `b2ct new` has just written this site."""
+    """Record that `b2ct new` has written this site at this path, on this workstation."""
     with contextlib.suppress(B2ctError, OSError):  # without the record, discover needs --consent
         (state_folder(file, site.site.name) / _CREATED_FILE).touch()
 
 
 def refuse_replacing(file: Path, old: Site, new: Site, named: Container[str]) -> None:
     """Raise if a node that may be running loses its name, roles or addresses, unless ``named``."""
-    with contextlib.suppress(OSError):
-        created = (state_path(file, old.site.name) / _CREATED_FILE).stat().st_mtime
-        if time.time() - created < _NEW_FOR_S:
-            return
+    if (state_path(file, old.site.name) / _CREATED_FILE).exists():
+        return
     kept = {name: (set(node.roles), node.addresses) for name, node in new.nodes.items()}
     replaced = [
         name

@@ -75,7 +75,7 @@ def _number_and_bmc(value: str) -> tuple[int, str]:
 )
 @list_options
 @click.option("--yes", is_flag=True, help="Accept the suggested values without prompting.")
-@consent_option("With --yes, replace the untouched nodes of a site that is not new.")
+@consent_option("With --yes, replace the untouched nodes of a copied site.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
 @json_option()
 def command(

@@ -166,9 +166,8 @@ def _detect_separator(lines: list[str]) -> str:
     def score(separator: str) -> tuple[int, int]:
         """Return (isolated MAC addresses, all cells) that this separator gives, as counts."""
         cells = [cell.strip(' "') for cell in separator.join(sample_lines).split(separator)]
-        return sum(is_mac(mac) for cell in cells for mac in split_macs(clean_cell(cell))), len(
-            cells
-        )
+        mac_count = sum(is_mac(mac) for cell in cells for mac in split_macs(clean_cell(cell)))
+        return mac_count, len(cells)
 
     def is_in_half_of_lines(separator: str) -> bool:
         return 2 * sum(separator in line for line in sample_lines) >= len(sample_lines)

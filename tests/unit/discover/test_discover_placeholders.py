@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 from pathlib import Path
 from typing import Any
 
@@ -146,16 +145,11 @@ def test_only_the_admin_lets_a_part_of_the_servers_replace_nodes(
 
 
 @pytest.mark.parametrize("content", [THREE, "host,IP,serial\nnode2,192.0.2.42,CZ1"])
-@pytest.mark.parametrize("is_copy", [True, False])
 def test_yes_replaces_no_node_that_may_have_been_deployed_from_elsewhere(
-    admin: Admin, monkeypatch: pytest.MonkeyPatch, content: str, is_copy: bool
+    admin: Admin, content: str
 ) -> None:
     run_new(admin)
-    if is_copy:
-        admin.site = admin.site.rename("site.yml")
-    else:
-        tomorrow = time.time() + 24 * 3600
-        monkeypatch.setattr(time, "time", lambda: tomorrow)
+    admin.site = admin.site.rename("site.yml")
     assert "add --consent" in admin.expect_refusal(content)
     assert admin.run(content, "--dry-run").exit_code == 0
     assert admin.changed_nodes(content, "--consent")
