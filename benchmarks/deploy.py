@@ -13,17 +13,12 @@ value to skip its table.
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import re
-import shutil
-import statistics
-import subprocess
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import yaml
@@ -32,11 +27,9 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from b2ct.deploy.playbook import forks_for  # noqa: E402 - needs the path
-from tests.containers import images, usage  # noqa: E402 - needs the path
+from benchmarks.container_site import Measurement, Site, started_site  # noqa: E402 - needs the path
+from tests.containers import images  # noqa: E402 - needs the path
 from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
-from tests.containers.runner import environment_of  # noqa: E402 - needs the path
-from tests.containers.session import Session  # noqa: E402 - needs the path
-from tests.containers.watching import sampled  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
 OPENNEBULA_VERSION = "7.4"
@@ -69,118 +62,6 @@ _INSTALLED_HOST_VARS = {
 }
 
 
-@dataclass(frozen=True)
-class Measurement:
-    """The time and memory that one command used."""
-
-    wall_s: float
-    controller_s: float
-    hosts_s: float
-    controller_mb: float
-    #: The mean time of a fixed calibration loop during the command. The speed of a shared computer
-    #: can change twofold within minutes.
-    loop_ms: float
-
-    @property
-    def cpu_s(self) -> float:
-        """The CPU time of controller and hosts together."""
-        return self.controller_s + self.hosts_s
-
-    def ratio_cells(self, other: Measurement) -> str:
-        """Return two table cells: the wall time relative to ``other``, raw and corrected.
-
-        The correction divides out the change in CPU speed that the calibration loop measured.
-        """
-        ratio = self.wall_s / other.wall_s
-        return f"{ratio:.2f} | {ratio * other.loop_ms / self.loop_ms:.2f}"
-
-
-def _loop_time() -> Iterator[float]:
-    """Yield the CPU time of a fixed loop, as a sample of the computer's current speed."""
-    started_at = time.thread_time()
-    sum(n * n for n in range(50_000))
-    yield time.thread_time() - started_at
-
-
-@dataclass
-class Site:
-    """A site of containers, on which commands are measured."""
-
-    session: Session
-    file: Path
-    environment: dict[str, str]
-
-    def at(self, commit: str) -> Site:
-        """Return this site with b2ct and the collection from ``commit``, and current libraries."""
-        collections = self.session.folder / "collections" / commit
-        tree = collections / "ansible_collections/b2ct/cloud"
-        tree.mkdir(parents=True)
-        archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
-        subprocess.run(["tar", "-x", "-C", tree], input=archive, check=True)
-        subprocess.run([sys.executable, "-m", "compileall", "-q", tree / "b2ct"], check=True)
-        paths = {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
-        return replace(self, environment=self.environment | paths)
-
-    @contextmanager
-    def without(self, *nodes: str) -> Iterator[None]:
-        """Leave some nodes out of site.yml until the block ends.
-
-        cache1 is the only cache node, so the settings that depend on it are left out with it.
-        """
-        original_text = self.file.read_text()
-        settings = yaml.safe_load(original_text)
-        settings["nodes"] = {
-            name: node for name, node in settings["nodes"].items() if name not in nodes
-        }
-        if "cache1" in nodes:
-            del settings["squid"], settings["cvmfs"], settings["hardware"]["cache"]
-        self.file.write_text(yaml.safe_dump(settings, sort_keys=False))
-        yield
-        self.file.write_text(original_text)
-
-    def run(self, *argv: str | Path) -> str:
-        """Run a command and return its stdout; exit if it fails.
-
-        A fallback to plain ssh counts as a failure, because it would distort the timings.
-        """
-        result = self.session.run([str(arg) for arg in argv], extra=self.environment,
-                                  capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
-        if result.returncode or "plain ssh is used" in result.stderr:
-            raise SystemExit(
-                f"{argv}: code {result.returncode}\n{result.stdout[-3000:]}{result.stderr}"
-            )
-        return result.stdout
-
-    def measure(self, command: str, *args: str, changes: bool = False) -> Measurement:
-        """Run a b2ct command and return its time and memory use.
-
-        A deployment must change something if ``changes`` is true, and nothing otherwise.
-        """
-        print(f"b2ct {command}", *args, file=sys.stderr, flush=True)
-        cpu_before = usage.cpu_seconds(self.session)
-        started_at = time.monotonic()
-        with (
-            usage.controller_memory(self.session) as memory_samples,
-            sampled(_loop_time, 0.5) as loop_times,
-        ):
-            output = self.run("b2ct", command, self.file, "--json", *args)
-        wall_s = time.monotonic() - started_at
-        cpu_after = usage.cpu_seconds(self.session)
-        if command == "deploy":
-            events = [json.loads(line) for line in output.splitlines()]
-            changed = [
-                event for event in events if event.get("status") == "changed" and "host" in event
-            ]
-            if bool(changed) != changes:
-                raise SystemExit(f"b2ct deploy {' '.join(args)} changed: {changed}")
-        cpu = cpu_after[0] - cpu_before[0], cpu_after[1] - cpu_before[1]
-        measurement = Measurement(
-            wall_s, *cpu, max(memory_samples) / 1e6, statistics.mean(loop_times) * 1000
-        )
-        print(f"  {measurement}", file=sys.stderr, flush=True)
-        return measurement
-
-
 @contextmanager
 def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
     """Start containers for a control node, a cache node and hypervisors, and yield the site.
@@ -189,11 +70,8 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
     ``installed``, the hypervisors use an image that already has Debian's packages.
     """
     releases = ["debian12", *["installed"] * installed]
-    images.ensure(releases)
-    session = Session(f"bench-{os.getpid()}")
-    try:
-        session.start()
-        folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
+    with started_site(SCENARIOS / "site/inventory", releases) as hosts:
+        folder = hosts.file.parent
         for file in folder.glob("host_vars/*.yml"):
             text = file.read_text().replace("/7.0/", f"/{OPENNEBULA_VERSION}/")
             file.write_text(
@@ -204,19 +82,10 @@ def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
         _set_hypervisors(
             folder, hypervisors, yaml.safe_dump(_INSTALLED_HOST_VARS) if installed else ""
         )
-        environment = {
-            **environment_of(releases, session),
-            "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
-            "ANSIBLE_FORKS": str(forks_for(hypervisors + 1)),  # override the scenarios' value
-            "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
-        }
-        (session.folder / "molecule").mkdir(exist_ok=True)
-        container_site = Site(session, folder / "site.yml", environment)
-        for playbook in ("shared/create.yml", "opennebula/prepare.yml"):
-            container_site.run("ansible-playbook", "--inventory", folder, SCENARIOS / playbook)
-        yield container_site
-    finally:
-        session.stop()
+        # Override the scenarios' value.
+        hosts.environment["ANSIBLE_FORKS"] = str(forks_for(hypervisors + 1))
+        hosts.create("opennebula/prepare.yml")
+        yield hosts
 
 
 def _set_hypervisors(folder: Path, hypervisors: int, extra_variables: str) -> None:

@@ -26,7 +26,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import yaml
-from deploy import Site, site, usage, which
+from deploy import Site, site, which
+
+from tests.containers import usage
 
 USER_COUNT = 300
 #: The largest ratio that still counts as "no slower", to allow for noise.
