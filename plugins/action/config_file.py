@@ -63,7 +63,7 @@ class ActionModule(ActionBase):
         task.check_mode = check_mode
         task.diff = diff
         action = self._shared_loader_obj.action_loader.get(
-            "ansible.legacy.template",
+            "b2ct.cloud.template",
             task=task,
             connection=self._connection,
             play_context=self._play_context,

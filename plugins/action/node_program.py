@@ -61,7 +61,7 @@ class ActionModule(ActionBase):
         task.args = {"src": str(file), "owner": "root", **arguments}
         task.diff = diff
         action = self._shared_loader_obj.action_loader.get(
-            "ansible.legacy.copy",
+            "b2ct.cloud.copy",
             task=task,
             connection=self._connection,
             play_context=self._play_context,

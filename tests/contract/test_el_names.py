@@ -211,7 +211,9 @@ def test_systemd_units_in_checks_and_roles_exist_on_el() -> None:
             text = str(role_variables(role, major))
             used_units |= set(re.findall(r"[\w@-]+\.(?:service|socket|timer)\b", text))
         for task in role_tasks(role):
-            name = (task.get("ansible.builtin.systemd_service") or {}).get("name") or "{{"
+            service = task.get("b2ct.cloud.systemd_service")
+            service = service or task.get("ansible.builtin.systemd_service", {})
+            name = service.get("name") or "{{"
             used_units |= set() if "{{" in name else {name}
     b2ct_units = {
         file.name.partition(".")[0]

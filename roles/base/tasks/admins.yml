@@ -12,7 +12,7 @@
     label: "{{ item.name }}"
 
 - name: Let admins use sudo
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sudoers.d/admin.j2
     # sudo skips files with a dot in their name.
     dest: /etc/sudoers.d/b2ct-{{ item.name | replace('.', '+') }}
@@ -25,7 +25,7 @@
     label: "{{ item.name }}"
 
 - name: Create the .ssh folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: ~{{ item.name }}/.ssh
     state: directory
     owner: "{{ item.name }}"
@@ -39,7 +39,7 @@
   failed_when: __base_key_folders is failed and not ansible_check_mode
 
 - name: Replace the admins' authorized keys
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     dest: ~{{ item.name }}/.ssh/authorized_keys
     content: "{{ item.ssh_keys | join('\n') }}\n"
     owner: "{{ item.name }}"

@@ -1,6 +1,6 @@
 ---
 - name: Write firewalld's zone
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/firewalld/zones/b2ct.xml.j2
     dest: /etc/firewalld/zones/b2ct.xml
     owner: root
@@ -12,7 +12,7 @@
 
 # Without this policy, firewalld blocks new connections to and from bridged VMs.
 - name: Write firewalld's policy for forwarded packets
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/firewalld/policies/b2ct-forward.xml.j2
     dest: /etc/firewalld/policies/b2ct-forward.xml
     owner: root
@@ -45,7 +45,7 @@
   changed_when: false
 
 - name: Start firewalld and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: firewalld.service
     enabled: true
     state: started

@@ -27,13 +27,13 @@
   when: item.ansible_facts.getent_passwd[item.item] is truthy
 
 - name: Revoke the former admins' sudo rights
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/sudoers.d/b2ct-{{ item | replace('.', '+') }}
     state: absent
   loop: "{{ base_former_admins }}"
 
 - name: Remove the former admins' authorized keys
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.ansible_facts.getent_passwd[item.item][4] }}/.ssh/authorized_keys"
     state: absent
   loop: "{{ __base_former.results }}"

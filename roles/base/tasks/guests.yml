@@ -1,7 +1,7 @@
 ---
 # A separate nftables table works with both firewall backends, and also covers bridges that OpenNebula creates later.
 - name: Look for earlier rules for VMs
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/b2ct/guests.nft
   register: __base_guest_rules
 
@@ -9,7 +9,7 @@
   when: (base_firewall_guest_bridges + base_firewall_guest_links + base_firewall_guest_ports) | length > 0 or __base_guest_rules.stat.exists
   block:
     - name: Create the folder of the rules for VMs
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: /etc/b2ct
         state: directory
         owner: root
@@ -17,7 +17,7 @@
         mode: "0755"
 
     - name: Write the rules for VMs
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: etc/b2ct/guests.nft.j2
         dest: /etc/b2ct/guests.nft
         owner: root
@@ -27,7 +27,7 @@
       notify: Reload the rules for virtual machines
 
     - name: Write the unit of the rules for VMs
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: etc/systemd/system/b2ct-guests.service.j2
         dest: /etc/systemd/system/b2ct-guests.service
         owner: root
@@ -37,7 +37,7 @@
       notify: Reload systemd
 
     - name: Load the rules for VMs now and at boot
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: b2ct-guests.service
         enabled: true
         state: started

@@ -30,7 +30,7 @@
              | reject('match', '(' ~ __base_own_names | map('regex_escape') | join('|') ~ ')([.]|$)') | sort }}
 
 - name: Write /etc/hosts
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/hosts.j2
     dest: /etc/hosts
     owner: root

@@ -22,7 +22,7 @@
         __base_rule_lines: "{{ __base_old_text.splitlines() | map('trim') | reject('match', __base_empty_line) | list }}"
 
 - name: Write nftables' rules
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nftables.conf.j2
     dest: /etc/nftables.conf
     owner: root
@@ -33,7 +33,7 @@
 
 # Debian's unit flushes all tables when it stops, as in an update: all security groups would be open.
 - name: Let nftables remove only its own rules
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: nftables.service.d/b2ct.conf
     dest: /etc/systemd/system/nftables.service.d/
     owner: root
@@ -44,7 +44,7 @@
   notify: Reload systemd
 
 - name: Start nftables and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nftables.service
     enabled: true
     state: started

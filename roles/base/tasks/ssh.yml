@@ -26,7 +26,7 @@
 - name: Write sshd's settings, or restore the former ones
   block:
     - name: Write the drop-in of sshd
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: etc/ssh/sshd_config.d/01-b2ct.conf.j2
         dest: /etc/ssh/sshd_config.d/01-b2ct.conf
         owner: root
@@ -66,7 +66,7 @@
       when: __base_sshd.backup_file is defined
 
     - name: Remove the new drop-in
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: /etc/ssh/sshd_config.d/01-b2ct.conf
         state: absent
       when: __base_sshd is changed and __base_sshd.backup_file is not defined

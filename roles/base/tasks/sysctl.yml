@@ -1,6 +1,6 @@
 ---
 - name: Write kernel parameters
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sysctl.d/60-b2ct.conf.j2
     dest: /etc/sysctl.d/60-b2ct.conf
     owner: root

@@ -11,7 +11,7 @@
   notify: Restart chrony
 
 - name: Start chrony and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __base_chrony_unit }}"
     enabled: true
     state: started

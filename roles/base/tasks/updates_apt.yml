@@ -1,6 +1,6 @@
 ---
 - name: Configure automatic updates
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/apt/apt.conf.d/{{ item }}.j2
     dest: /etc/apt/apt.conf.d/{{ item }}
     owner: root
@@ -9,7 +9,7 @@
   loop: [20auto-upgrades, 52b2ct-unattended-upgrades]
 
 - name: Create the folder of the timer's drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/apt-daily-upgrade.timer.d
     state: directory
     owner: root
@@ -26,7 +26,7 @@
   notify: [Reload systemd, Restart the timer of updates]
 
 - name: Start the timers of updates
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: true
     state: started

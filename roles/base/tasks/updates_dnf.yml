@@ -1,6 +1,6 @@
 ---
 - name: Configure automatic updates
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/dnf/automatic.conf.j2
     dest: /etc/dnf/automatic.conf
     owner: root
@@ -8,7 +8,7 @@
     mode: "0644"
 
 - name: Create the folder of the timer's drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/dnf-automatic.timer.d
     state: directory
     owner: root
@@ -25,7 +25,7 @@
   notify: [Reload systemd, Restart the timer of updates]
 
 - name: Start the timer of updates
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: true
     state: started

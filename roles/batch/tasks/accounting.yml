@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of slurmdbd's settings in systemd
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/slurmdbd.service.d
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Configure slurmdbd and its database
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: "{{ item.path[1:] }}.j2"
     dest: "{{ item.path }}"
     owner: "{{ item.owner }}"
@@ -24,14 +24,14 @@
 
 # Not by a handler: that would stop a new slurmdbd while it creates its tables. A running one restarts with its database.
 - name: Start the database
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-batch-database
     daemon_reload: "{{ __batch_accounting is changed }}"
     state: "{{ (__batch_accounting is changed) | ternary('restarted', 'started') }}"
   when: not (ansible_check_mode and __batch_accounting is changed)
 
 - name: Start slurmdbd with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: slurmdbd
     enabled: true
     state: started

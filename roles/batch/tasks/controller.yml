@@ -1,6 +1,6 @@
 ---
 - name: Start munge with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: munge
     enabled: true
     state: started
@@ -37,7 +37,7 @@
   notify: *changed
 
 - name: Create the folder of the controller's settings in systemd
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/slurmctld.service.d
     state: directory
     owner: root
@@ -54,14 +54,14 @@
   notify: Restart the controller
 
 - name: Start the controller with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: slurmctld
     daemon_reload: "{{ __batch_units is changed }}"
     enabled: true
     state: started
 
 - name: Start the timer
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-batch.timer
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of exports
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/exports.d
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Export the home directories to the workers
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/exports.d/b2ct-batch.exports.j2
     dest: /etc/exports.d/b2ct-batch.exports
     owner: root
@@ -17,7 +17,7 @@
   notify: Export the homes
 
 - name: Start the NFS server with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nfs-server
     enabled: true
     state: started

@@ -6,7 +6,7 @@
   no_log: "{{ batch_secure_logging }}"
 
 - name: Create the folders of the settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.path }}"
     state: directory
     owner: root
@@ -20,7 +20,7 @@
 
 # This file contains the passwords of the workers' OpenNebula users.
 - name: Write the worker pools
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/batch/pools.json.j2
     dest: /etc/b2ct/batch/pools.json
     owner: root
@@ -34,7 +34,7 @@
   when: batch_clouds | length > 0
 
 - name: Write the user data for new workers
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: worker.cloud-config.j2
     dest: /etc/b2ct/batch/{{ item.name }}.cloud-config
     owner: root
@@ -54,7 +54,7 @@
   register: __batch_former
 
 - name: Remove that user data
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: absent
   loop: "{{ __batch_former.files | map(attribute='path') | list }}"
@@ -65,7 +65,7 @@
     dest: /usr/local/sbin/b2ct-batch
 
 - name: Write its units
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root

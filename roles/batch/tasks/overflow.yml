@@ -5,7 +5,7 @@
   when: batch_clouds | selectattr('kind', 'eq', 'ec2') | length > 0
 
 - name: Create the folders for the state of the clouds
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.key }}"
     state: directory
     owner: "{{ item.value }}"
@@ -51,7 +51,7 @@
   notify: Restart the overflow
 
 - name: Start cloud bursting now and at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-overflow.service
     daemon_reload: "{{ __batch_overflow_unit is changed }}"
     enabled: true

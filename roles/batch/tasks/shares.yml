@@ -5,7 +5,7 @@
     dest: /usr/local/sbin/b2ct-batch-shares
 
 - name: Write the groups and their shares
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ {'shares': batch_shares, 'groups': batch_user_groups} | to_nice_json }}\n"
     dest: /etc/b2ct/batch/shares.json
     owner: root

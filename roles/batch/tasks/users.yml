@@ -1,6 +1,6 @@
 ---
 - name: Create the parent of the home directories
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __batch_homes }}"
     state: directory
     owner: root
@@ -26,7 +26,7 @@
     label: "{{ item.name }}"
 
 - name: Create the folder of the authorized keys
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/ssh/b2ct-batch
     state: directory
     owner: root
@@ -34,7 +34,7 @@
     mode: "0755"
 
 - name: Write the authorized keys
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     dest: /etc/ssh/b2ct-batch/{{ item.name }}
     content: "{{ item.ssh_keys | join('\n') }}\n"
     owner: root
@@ -49,7 +49,7 @@
     batch_users: "{{ batch_users }}"
 
 - name: Let sshd read the keys there
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/ssh/sshd_config.d/02-b2ct-batch.conf.j2
     dest: /etc/ssh/sshd_config.d/02-b2ct-batch.conf
     owner: root

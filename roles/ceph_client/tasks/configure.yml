@@ -21,7 +21,7 @@
   ansible.builtin.import_tasks: protect.yml
 
 - name: Write the key
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ ceph_client_key }}"
     dest: "{{ __ceph_client_key_file }}"
     owner: root
@@ -31,7 +31,7 @@
   no_log: "{{ ceph_client_secure_logging }}"
 
 - name: Write the settings
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/ceph/b2ct.conf.j2
     dest: /etc/ceph/b2ct.conf
     owner: root

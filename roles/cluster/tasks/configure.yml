@@ -1,8 +1,7 @@
 ---
 - name: Look for an unfinished key rotation
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/b2ct/next-key/cluster
-    get_checksum: false
   register: __cluster_next_key
 
 - name: Refuse to choose between the old key and the new one
@@ -32,7 +31,7 @@
   no_log: "{{ cluster_secure_logging }}"
 
 - name: Create the configuration's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/corosync
     state: directory
     owner: root
@@ -40,7 +39,7 @@
     mode: "0755"
 
 - name: Write the cluster's key
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __cluster_secret }}"
     dest: "{{ __cluster_key }}"
     owner: root

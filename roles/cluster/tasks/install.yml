@@ -51,15 +51,14 @@
     fence_nodes: "{{ cluster_fencing }}"
 
 - name: Check whether Pacemaker is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/sbin/pacemakerd
-    get_checksum: false
   register: __cluster_program
   when: ansible_check_mode
 
 # These units are enabled only when their package is installed.
 - name: Disable the lock managers' units, which Pacemaker starts
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: false
     state: "{{ 'stopped' if __cluster_installed is changed else omit }}"

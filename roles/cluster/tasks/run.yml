@@ -1,6 +1,6 @@
 ---
 - name: Start Pacemaker and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: pacemaker
     enabled: true
     state: started

@@ -36,7 +36,7 @@
   register: __cluster_watchdog
 
 - name: Load the watchdog's module at boot
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/modules-load.d/b2ct-watchdog.conf.j2
     dest: "{{ __cluster_watchdog_file }}"
     owner: root
@@ -45,7 +45,7 @@
   when: __cluster_watchdog.module | length > 0
 
 - name: Load no module where the hardware has a watchdog
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __cluster_watchdog_file }}"
     state: absent
   when: __cluster_watchdog.module | length == 0
@@ -79,7 +79,7 @@
   register: __cluster_sbd_configuration
 
 - name: Create the folder of SBD's systemd drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/sbd.service.d
     state: directory
     owner: root
@@ -96,7 +96,7 @@
   register: __cluster_sbd_order
 
 - name: Enable SBD, which starts with Corosync
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: sbd
     enabled: true
     daemon_reload: "{{ __cluster_sbd_order is changed }}"

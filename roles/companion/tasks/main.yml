@@ -8,7 +8,7 @@
     dest: /usr/local/sbin/b2ct-{{ companion_name }}
 
 - name: Write the settings of b2ct-{{ companion_name }}
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/companion.json.j2
     dest: /etc/b2ct/{{ companion_name }}.json
     owner: root
@@ -34,7 +34,7 @@
   check_mode: false
 
 - name: Start together with oned b2ct-{{ companion_name }}
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-{{ companion_name }}.service
     daemon_reload: "{{ __companion_state.stdout | trim != 'started' }}"
     enabled: true

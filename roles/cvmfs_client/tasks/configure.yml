@@ -1,6 +1,6 @@
 ---
 - name: Create the client's folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "/etc/cvmfs/{{ item }}"
     state: directory
     owner: root
@@ -9,7 +9,7 @@
   loop: ["", domain.d, keys]
 
 - name: Configure the client
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/cvmfs/default.local.j2
     dest: /etc/cvmfs/default.local
     owner: root
@@ -25,7 +25,7 @@
     loop_var: __cvmfs_client_domain
 
 - name: Set the caches for Belle II's software
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/profile.d/b2ct-belle2.sh.j2
     dest: /etc/profile.d/b2ct-belle2.sh
     owner: root

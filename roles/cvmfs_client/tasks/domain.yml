@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of a domain's keys
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "/etc/cvmfs/keys/{{ __cvmfs_client_domain }}"
     state: directory
     owner: root
@@ -11,7 +11,7 @@
     __cvmfs_client_keys: "{{ cvmfs_client_domains[__cvmfs_client_domain]['keys'] | default([]) }}"
 
 - name: Write the keys of a domain
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ item }}\n"
     dest: "/etc/cvmfs/keys/{{ __cvmfs_client_domain }}/b2ct-{{ __cvmfs_client_number }}.pub"
     owner: root
@@ -25,7 +25,7 @@
   notify: Reload CVMFS
 
 - name: Configure a domain
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/cvmfs/domain.d/domain.local.j2
     dest: "/etc/cvmfs/domain.d/{{ __cvmfs_client_domain }}.local"
     owner: root

@@ -5,6 +5,6 @@
     state: present
 
 - name: Check whether the client is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/bin/cvmfs_config
   register: __cvmfs_client_installed

@@ -11,7 +11,7 @@
   notify: Restart autofs
 
 - name: Start autofs and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: autofs
     enabled: true
     state: started

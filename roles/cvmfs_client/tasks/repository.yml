@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the folder of trusted keys
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __cvmfs_client_key | dirname }}"
     state: directory
     owner: root
@@ -29,7 +29,7 @@
 - name: Add the repository, and read its package lists
   block:
     - name: Add the repository
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: "etc{{ '/yum.repos.d/cernvm.repo' if ansible_facts['os_family'] == 'RedHat' else '/apt/sources.list.d/cernvm.sources' }}.j2"
         dest: "{{ __cvmfs_client_source }}"
         owner: root
@@ -48,7 +48,7 @@
   rescue:
     # A broken repository would make every other use of apt fail, and the next run would not read its unchanged file again.
     - name: Remove a repository that cannot be read
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: "{{ __cvmfs_client_source }}"
         state: absent
 

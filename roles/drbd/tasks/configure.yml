@@ -1,6 +1,6 @@
 ---
 - name: Install the programs for notification and verification
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: usr/local/sbin/{{ item }}.j2
     dest: /usr/local/sbin/{{ item }}
     owner: root
@@ -10,7 +10,7 @@
   loop: "{{ __drbd_programs + [(drbd_engine == 'heartbeat') | ternary('b2ct-drbd-fence-peer', 'b2ct-drbd-cluster')] }}"
 
 - name: Let DRBD bind to an address that is not up yet
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sysctl.d/65-b2ct-drbd.conf.j2
     dest: /etc/sysctl.d/65-b2ct-drbd.conf
     owner: root
@@ -25,7 +25,7 @@
   changed_when: true  # it runs only after the file has changed
 
 - name: Configure the volumes
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/drbd.d/resource.res.j2
     dest: /etc/drbd.d/{{ item.name }}.res
     owner: root
@@ -41,7 +41,7 @@
   no_log: "{{ drbd_secure_logging }}"
 
 - name: Create the drop-in folder of the unit that starts the volumes
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __drbd_drop_in | dirname }}"
     state: directory
     owner: root
@@ -49,7 +49,7 @@
     mode: "0755"
 
 - name: Let that unit wait for the logical volumes at boot
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/backing-devices.conf.j2
     dest: "{{ __drbd_drop_in }}"
     owner: root
@@ -58,7 +58,7 @@
   register: __drbd_order
 
 - name: Install the timer that verifies both copies
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -68,7 +68,7 @@
   register: __drbd_units
 
 - name: Start the timer
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-drbd-verify.timer
     enabled: true
     state: "{{ 'restarted' if __drbd_units is changed else 'started' }}"
@@ -77,7 +77,7 @@
 
 # Pacemaker connects the volumes itself; Heartbeat expects them to be connected.
 - name: Enable DRBD's unit at boot, unless Pacemaker connects the copies
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: drbd
     enabled: "{{ drbd_engine == 'heartbeat' }}"
   when: __drbd_installed.stat.exists

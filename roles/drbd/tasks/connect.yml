@@ -32,7 +32,7 @@
              | regex_replace('shared-secret.*', 'shared-secret ...') | default('drbdadm has failed.', true) }}
 
 - name: Start DRBD's unit
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: drbd
     state: started
   when:

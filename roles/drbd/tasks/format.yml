@@ -23,9 +23,11 @@
     __drbd_used: "{{ __drbd_generations.results | rejectattr('stdout', 'match', '0{15}4:') | map(attribute='item') | list }}"
 
 - name: Create the folder that marks unformatted volumes
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __drbd_unformatted }}"
     state: directory
+    owner: root
+    group: root
     mode: "0700"
 
 - name: Mark the volume as unformatted
@@ -70,7 +72,7 @@
   changed_when: true  # a new file system has no labels
 
 - name: Remove the mark of an unformatted volume
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __drbd_unformatted }}/{{ __drbd_new.item.name }}"
     state: absent
 

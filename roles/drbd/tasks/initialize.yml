@@ -18,7 +18,7 @@
 
 # An earlier run may have been killed after this copy became the primary one. Only this mark makes a later run format it.
 - name: Find volumes that an earlier run initialized but did not format
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __drbd_unformatted }}/{{ item.name }}"
   loop: "{{ drbd_resources }}"
   loop_control:

@@ -12,13 +12,13 @@
       b2ct_drbd: "{{ lookup('ansible.builtin.file', 'b2ct_drbd.cil') }}"
 
 - name: Check whether DRBD is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/sbin/drbdadm
   register: __drbd_installed
 
 # DRBD's programs choose their version by the loaded module.
 - name: Load the module at boot
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "drbd\n"
     dest: /etc/modules-load.d/b2ct-drbd.conf
     owner: root

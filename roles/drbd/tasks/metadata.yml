@@ -40,7 +40,7 @@
     label: "{{ item.item.item.name }}"
 
 - name: Check which mount points exist
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item.mount }}"
     follow: true
   loop: "{{ drbd_resources }}"

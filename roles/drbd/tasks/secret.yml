@@ -1,8 +1,7 @@
 ---
 - name: Look for an unfinished key rotation
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/b2ct/next-key/drbd
-    get_checksum: false
   register: __drbd_next_key
 
 - name: Refuse to choose between the old key and the new one
@@ -12,7 +11,7 @@
     fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE pair"
 
 - name: Create the folder of the pair's secrets
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __drbd_secret | dirname }}"
     state: directory
     owner: root
@@ -47,7 +46,7 @@
   no_log: "{{ drbd_secure_logging }}"
 
 - name: Write the secret
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __drbd_password | default(__drbd_read.stdout | trim) }}\n"
     dest: "{{ __drbd_secret }}"
     owner: root

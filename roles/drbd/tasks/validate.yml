@@ -16,7 +16,7 @@
       first
 
 - name: Check whether the logical volumes exist
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item.disk }}"
   loop: "{{ drbd_resources }}"
   loop_control:

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of the fence devices
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/fence
     state: directory
     owner: root
@@ -16,7 +16,7 @@
   block:
     # The files contain BMC passwords.
     - name: Write the fence devices of each node
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: etc/b2ct/fence/node.json.j2
         dest: /etc/b2ct/fence/{{ item.key }}.json
         owner: root

@@ -16,7 +16,7 @@
   notify: Restart Slurm for the grid accounts
 
 - name: Create the directory of the jobs
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __grid_jobs }}"
     state: directory
     owner: root

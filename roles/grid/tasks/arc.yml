@@ -20,7 +20,7 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start the CE with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: true
     state: started

@@ -6,7 +6,7 @@
   notify: Restart the CE's ban list service
 
 - name: Write the URL of the ban list
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ {'max_age_days': 7, 'proxy': ''} | combine(grid_ban_list) | to_nice_json }}\n"
     dest: /etc/b2ct/grid-bans.json
     owner: root
@@ -25,7 +25,7 @@
   notify: Restart the CE's ban list service
 
 - name: Start the ban list service with the system
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-grid-bans
     enabled: true
     state: started

@@ -31,7 +31,7 @@
   notify: [Restart the gate, Restart ARC]
 
 - name: Write the accounts and bans
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: |
       {{ {'accounts': grid_accounts, 'banned': grid_banned | map('string') | list,
           'needs_ban_list': grid_ban_list | length > 0, 'proxies': grid_proxies} | to_nice_json }}

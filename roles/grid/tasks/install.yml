@@ -1,6 +1,6 @@
 ---
 - name: Create the directories
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -29,7 +29,7 @@
   register: __grid_installed
 
 - name: Remove the test CA of an earlier installation from the configuration
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/arc.conf.d/{{ item }}
     state: absent
   loop: [00-testCA-hostcert.conf, 10-testCA-access.conf]

@@ -1,13 +1,13 @@
 ---
 - name: Check whether PCI devices were passed through
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __hardware_program }}"
   register: __hardware_former
 
 # A VM may still use a device, so the devices stay bound to vfio-pci until the next boot. The program is removed last, because its
 # presence shows that files remain.
 - name: Stop binding PCI devices to vfio-pci at boot
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: absent
   loop:

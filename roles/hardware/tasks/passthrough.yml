@@ -4,7 +4,7 @@
     name: pciutils
 
 - name: Create the folder of b2ct's programs
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __hardware_program | dirname }}"
     state: directory
     owner: root
@@ -19,7 +19,7 @@
 
 # OpenNebula has libvirt leave the owners of files alone (dynamic_ownership), and oneadmin is in this group.
 - name: Let VMs open the devices
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/udev/rules.d/90-b2ct-vfio.rules.j2
     dest: "{{ __hardware_rules }}"
     owner: root
@@ -28,7 +28,7 @@
   notify: Apply the rules for vfio's devices
 
 - name: Write the unit that binds the devices to vfio-pci at boot
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/b2ct-passthrough.service.j2
     dest: "{{ __hardware_unit }}"
     owner: root

@@ -1,12 +1,12 @@
 ---
 # In check mode on a new site, OpenNebula is not installed yet.
 - name: Check whether OpenNebula is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/oned.conf
   register: __identity_installed
 
 - name: Create the folder of the settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/identity
     state: directory
     owner: root

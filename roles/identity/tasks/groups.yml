@@ -16,7 +16,7 @@
   when: __identity_address.active | default(opennebula_frontend_active | default(true))
 
 - name: Write the groups that may log in
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: var/lib/one/b2ct-ldap-groups.yaml.j2
     dest: /var/lib/one/b2ct-ldap-groups.yaml
     owner: root

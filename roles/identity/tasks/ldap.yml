@@ -1,6 +1,6 @@
 ---
 - name: Write the CA certificate of the LDAP servers
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ identity_ldap.authority }}\n"
     dest: "{{ __identity_ca_file }}"
     owner: root
@@ -23,7 +23,7 @@
 
 # The driver reads its files at each login.
 - name: Configure the driver
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/one/auth/ldap_auth.conf.j2
     dest: /etc/one/auth/ldap_auth.conf
     owner: root
@@ -32,7 +32,7 @@
   no_log: "{{ identity_secure_logging }}"
 
 - name: Create the folder of the driver for first logins
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/remotes/auth/b2ct_ldap
     state: directory
     owner: oneadmin
@@ -47,7 +47,7 @@
     mode: "0750"
 
 - name: Install the program that checks the directory
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: directory.rb
     dest: /usr/local/sbin/b2ct-directory
     owner: root

@@ -1,13 +1,13 @@
 ---
 # Accounts keep their driver, whatever DEFAULT_AUTH says. Without mapped groups, it refuses all of them.
 - name: Disable logins through a former LDAP directory
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/b2ct-ldap-groups.yaml
     state: absent
   when: identity_ldap | length == 0
 
 - name: Disable logins with certificates of former CAs
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/identity/x509.json
     state: absent
   when: identity_authorities | length == 0

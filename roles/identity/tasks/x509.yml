@@ -5,7 +5,7 @@
     dest: /usr/local/sbin/b2ct-x509
 
 - name: Create the folders of the driver and of the revocation lists
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: oneadmin
@@ -14,7 +14,7 @@
   loop: [/var/lib/one/remotes/auth/b2ct_x509, "{{ __identity_x509.lists }}"]
 
 - name: Install the driver
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: |
       #!/bin/sh
       exec /usr/local/sbin/b2ct-x509 login
@@ -24,7 +24,7 @@
     mode: "0750"
 
 - name: Write the CAs and the subject DNs
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __identity_x509 | to_nice_json }}\n"
     dest: /etc/b2ct/identity/x509.json
     owner: root
@@ -32,7 +32,7 @@
     mode: "0640"
 
 - name: Write the units that fetch the revocation lists
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -43,7 +43,7 @@
 
 # On a standby, too: it needs current lists as soon as it takes over.
 - name: Start the timer
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-x509.timer
     daemon_reload: "{{ __identity_units is changed }}"
     enabled: true

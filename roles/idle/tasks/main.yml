@@ -3,7 +3,7 @@
   ansible.builtin.import_tasks: validate.yml
 
 - name: Create the folder of the settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct
     state: directory
     owner: root
@@ -16,7 +16,7 @@
     dest: /usr/local/sbin/b2ct-idle
 
 - name: Write its settings
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/idle.json.j2
     dest: /etc/b2ct/idle.json
     owner: root
@@ -25,7 +25,7 @@
   no_log: "{{ idle_secure_logging }}"
 
 - name: Write its units
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -43,7 +43,7 @@
   check_mode: false
 
 - name: Start the timer together with oned
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-idle.timer
     daemon_reload: "{{ __idle_units is changed }}"
     enabled: true

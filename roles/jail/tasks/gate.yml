@@ -10,7 +10,7 @@
     dest: /usr/local/sbin/b2ct-jail
 
 - name: Let oneadmin run the filter program
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sudoers.d/b2ct_jail.j2
     dest: /etc/sudoers.d/b2ct_jail
     owner: root
@@ -20,7 +20,7 @@
 
 # Last, because the hook runs the program as soon as this file is there.
 - name: Write its settings
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/jail-gate.json.j2
     dest: /etc/b2ct/jail-gate.json
     owner: root

@@ -19,7 +19,7 @@
   register: __jail_hooks
 
 - name: Add the hook that blocks a VM's NICs
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: hook.sh
     dest: "{{ item }}/b2ct-jail"
     owner: oneadmin

@@ -21,12 +21,12 @@
     booleans: [keepalived_connect_any]
 
 - name: Check whether keepalived is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __lvs_program }}"
   register: __lvs_installed
 
 - name: Create the folders that the packages may lack
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item | dirname }}"
     state: directory
     owner: root
@@ -35,7 +35,7 @@
   loop: ["{{ __lvs_mark }}", "{{ __lvs_drop_in }}"]
 
 - name: Write the rules that mark packets for LVS
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: usr/libexec/keepalived/b2ct-lvs-mark.j2
     dest: "{{ __lvs_mark }}"
     owner: root
@@ -54,7 +54,7 @@
   register: __lvs_drop_in_written
 
 - name: Configure keepalived
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/keepalived/keepalived.conf.j2
     dest: /etc/keepalived/keepalived.conf
     owner: root
@@ -65,7 +65,7 @@
   notify: Reload keepalived
 
 - name: Start keepalived and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: keepalived
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Check whether this node was a director
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __lvs_drop_in }}"
   register: __lvs_directed
 
@@ -8,13 +8,13 @@
   when: __lvs_directed.stat.exists
   block:
     - name: Stop keepalived
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: keepalived
         enabled: false
         state: stopped
 
     - name: Remove the director's configuration
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: "{{ item }}"
         state: absent
       loop:

@@ -1,6 +1,6 @@
 ---
 - name: Load LVS's modules at boot
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/modules-load.d/b2ct-lvs.conf.j2
     dest: /etc/modules-load.d/b2ct-lvs.conf
     owner: root
@@ -10,7 +10,7 @@
 
 # The units of keepalived and of the VIPs load them too, before they start.
 - name: Set kernel parameters
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sysctl.d/65-b2ct-lvs.conf.j2
     dest: /etc/sysctl.d/65-b2ct-lvs.conf
     owner: root

@@ -1,7 +1,7 @@
 ---
 # nft is installed: both firewalls of the role base need it.
 - name: Create the folder of the firewall rules
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/lvs
     state: directory
     owner: root
@@ -28,7 +28,7 @@
   register: __lvs_held
 
 - name: Set the VIPs now and at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __lvs_unit }}"
     enabled: true
     state: "{{ 'restarted' if __lvs_held is changed or __lvs_held_rules is changed else 'started' }}"

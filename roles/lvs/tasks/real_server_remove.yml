@@ -1,18 +1,18 @@
 ---
 - name: Check whether VIPs were set
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "/etc/systemd/system/{{ __lvs_unit }}"
   register: __lvs_held_before
 
 - name: Remove the VIPs
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __lvs_unit }}"
     enabled: false
     state: stopped
   when: __lvs_held_before.stat.exists
 
 - name: Remove their unit and firewall rules
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: absent
   loop:

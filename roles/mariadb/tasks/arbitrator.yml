@@ -14,7 +14,7 @@
   notify: Restart the arbitrator
 
 - name: Start the arbitrator and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __mariadb_arbitrator_service }}"
     enabled: true
     state: started

@@ -9,7 +9,7 @@
   loop: [dumps, receipts]
 
 - name: Install the timer of backups
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: "etc/systemd/system/{{ item }}.j2"
     dest: "/etc/systemd/system/{{ item }}"
     owner: root
@@ -19,7 +19,7 @@
   register: __mariadb_units
 
 - name: Start the timer of backups
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-database-backup.timer
     enabled: true
     state: "{{ 'restarted' if __mariadb_units is changed else 'started' }}"

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of the dumps
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ mariadb_backup_folder }}"
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0700"
 
 - name: Install the programs for backup and restore
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: "usr/local/sbin/{{ item }}.j2"
     dest: "/usr/local/sbin/{{ item }}"
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Check whether this member has a certificate
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __mariadb_cert }}"
   register: __mariadb_certificate
 
@@ -13,7 +13,7 @@
       stage base first (the role tls), or correct mariadb_galera_certificate
 
 - name: Create the folder of the unit's drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/{{ __mariadb_member_service }}.service.d
     state: directory
     owner: root
@@ -31,7 +31,7 @@
   notify: "{{ 'Restart MariaDB' if mariadb_member == 'server' else 'Restart the arbitrator' }}"
 
 - name: Install the unit that reloads a renewed certificate
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/b2ct-galera-certificate.service.j2
     dest: /etc/systemd/system/b2ct-galera-certificate.service
     owner: root
@@ -41,7 +41,7 @@
 
 # Enabled only: the unit starts together with the member's service.
 - name: Enable the unit that reloads a renewed certificate
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-galera-certificate.service
     enabled: true
     daemon_reload: "{{ __mariadb_addition is changed or __mariadb_renewal is changed }}"

@@ -16,7 +16,7 @@
       ansible.builtin.import_tasks: backup_programs.yml
 
     - name: Start the single server
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: "{{ __mariadb_service }}"
         state: started
       when: __mariadb_converted.rc != 0

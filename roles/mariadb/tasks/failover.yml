@@ -28,6 +28,6 @@
   when: __mariadb_here and __mariadb_package_creates_tables | default(false)
 
 - name: Let the HA pair start MariaDB
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __mariadb_unconfigured }}"
     state: absent

@@ -6,7 +6,7 @@
     creates: "{{ __mariadb_program }}"
 
 - name: Keep the service from starting until it is set up
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: mariadb.service.d/b2ct-unconfigured.conf
     dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/
     owner: root

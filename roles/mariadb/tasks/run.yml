@@ -8,13 +8,13 @@
   when: not (mariadb_galera or mariadb_failover or ansible_check_mode)
 
 - name: Start MariaDB and enable it at boot, unless the pair does
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __mariadb_service }}"
     enabled: "{{ not mariadb_failover }}"
     state: "{{ __mariadb_here | ternary('started', 'stopped') }}"
 
 - name: Look for a pending restart of MariaDB
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __mariadb_pending_file }}"
   register: __mariadb_pending
 

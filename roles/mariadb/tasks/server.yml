@@ -1,6 +1,6 @@
 ---
 - name: Check whether MariaDB was installed before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __mariadb_program }}"
   register: __mariadb_installed
 
@@ -27,7 +27,7 @@
 
 # Also after a run that was killed during the installation.
 - name: Unmask the service
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /run/systemd/system/{{ __mariadb_service }}.service
     state: absent
   when: mariadb_failover
@@ -39,7 +39,7 @@
     dest: /usr/local/sbin/b2ct-follow-database
 
 - name: Let a running oned restart whenever MariaDB starts
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: mariadb.service.d/b2ct-oned.conf
     # With the slash, the folder is created.
     dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/
@@ -55,7 +55,7 @@
   when: mariadb_failover or __mariadb_oned_drop_in is changed
 
 - name: Check whether MariaDB is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __mariadb_program }}"
   register: __mariadb_installed
 

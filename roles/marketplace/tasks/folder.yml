@@ -8,7 +8,7 @@
     state: present
 
 - name: Create the folder of the appliances
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/marketplace
     state: directory
     owner: oneadmin
@@ -17,7 +17,7 @@
 
 # With it, backup and prune also find a marketplace that has no appliances.
 - name: Create the lock for publishing
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: ""
     dest: /var/lib/one/marketplace/.lock
     owner: oneadmin

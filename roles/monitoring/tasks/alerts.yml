@@ -17,7 +17,7 @@
     __monitoring_packages_to_install: "{{ __monitoring_packages.alerts }}"
 
 - name: Check whether Alertmanager is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/bin/amtool
   register: __monitoring_amtool
 
@@ -37,7 +37,7 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start Alertmanager and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: prometheus-alertmanager.service
     enabled: true
     state: started

@@ -15,7 +15,7 @@
     shell: /usr/sbin/nologin
 
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -40,7 +40,7 @@
     __monitoring_packages_to_install: "{{ __monitoring_packages.node }}"
 
 - name: Check whether node_exporter is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __monitoring_node_program }}"
   register: __monitoring_node
 
@@ -60,7 +60,7 @@
     interpreter: "{{ __monitoring_python }}"
 
 - name: Configure b2ct's metrics
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __monitoring_settings | to_nice_json(indent=2) }}\n"
     dest: /etc/b2ct/metrics.json
     owner: root
@@ -84,7 +84,7 @@
       } }}
 
 - name: Write the units of b2ct's metrics
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -99,14 +99,14 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start node_exporter and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: prometheus-node-exporter.service
     enabled: true
     state: started
   when: __monitoring_node.stat.exists
 
 - name: Collect b2ct's metrics every minute
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-metrics.timer
     enabled: true
     state: started

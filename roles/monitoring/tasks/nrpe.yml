@@ -1,7 +1,7 @@
 ---
 # Before the package: it starts its service at once, which must not answer everybody.
 - name: Create NRPE's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/nagios
     state: directory
     owner: root
@@ -18,7 +18,7 @@
   notify: Restart NRPE
 
 - name: Create the folder of NRPE's systemd drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/{{ __monitoring_nrpe_unit }}.service.d
     state: directory
     owner: root
@@ -42,7 +42,7 @@
     __monitoring_packages_to_install: "{{ __monitoring_packages.nrpe }}"
 
 - name: Check whether NRPE is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/sbin/nrpe
   register: __monitoring_nrpe_program
 
@@ -72,7 +72,7 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start NRPE and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __monitoring_nrpe_unit }}.service"
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Create the web server's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ monitoring_page_folder | dirname }}"
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Create the folder of the status page
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ monitoring_page_folder }}"
     state: directory
     owner: "{{ __monitoring_user }}"
@@ -28,7 +28,7 @@
     interpreter: "{{ __monitoring_python }}"
 
 - name: Write the units of the status page
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -42,19 +42,19 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Write the status page every minute
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-status.timer
     enabled: true
     state: started
   when: not (ansible_check_mode and __monitoring_page_units.changed)
 
 - name: Check whether nginx is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/nginx/conf.d
   register: __monitoring_nginx
 
 - name: Configure nginx for the status page
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nginx/conf.d/b2ct-status.conf.j2
     dest: "{{ __monitoring_snippet }}"
     owner: root
@@ -67,7 +67,7 @@
     - Reload nginx for the status page
 
 - name: Let nginx start at boot before the page's address is up
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sysctl.d/65-b2ct-status.conf.j2
     dest: /etc/sysctl.d/65-b2ct-status.conf
     owner: root
@@ -75,7 +75,7 @@
     mode: "0644"
 
 - name: Start nginx and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nginx
     enabled: true
     state: started
@@ -83,7 +83,7 @@
 
 # The timer may have written a page while the program did not know the password yet.
 - name: Write the status page now
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-status.service
     state: started
   failed_when: false  # Prometheus may still be starting; the timer tries again

@@ -9,7 +9,7 @@
 
 # Both read these files again for each request.
 - name: Let Prometheus and Alertmanager ask for their passwords
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/prometheus/web.yml.j2
     dest: "{{ __monitoring_configuration }}/{{ item.item }}-web.yml"
     owner: root
@@ -22,7 +22,7 @@
   diff: false
 
 - name: Tell amtool where the password is
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/prometheus/amtool.yml.j2
     dest: "{{ __monitoring_configuration }}/amtool.yml"
     owner: root

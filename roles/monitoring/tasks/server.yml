@@ -1,6 +1,6 @@
 ---
 - name: Create the configuration's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __monitoring_configuration }}"
     state: directory
     owner: root
@@ -25,7 +25,7 @@
     __monitoring_packages_to_install: "{{ __monitoring_packages.server }}"
 
 - name: Check whether Prometheus is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/bin/promtool
   register: __monitoring_promtool
 
@@ -43,7 +43,7 @@
   when: __monitoring_promtool.stat.exists
 
 - name: Write the alert rules
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/prometheus/rules.yml.j2
     dest: "{{ __monitoring_configuration }}/rules.yml"
     owner: root
@@ -53,7 +53,7 @@
   notify: Reload Prometheus
 
 - name: Write the configuration of Prometheus
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/prometheus/prometheus.yml.j2
     dest: "{{ __monitoring_configuration }}/prometheus.yml"
     owner: root
@@ -66,7 +66,7 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start Prometheus and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: prometheus.service
     enabled: true
     state: started

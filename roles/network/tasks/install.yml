@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the folder for b2ct's programs
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /usr/libexec/b2ct
     state: directory
     owner: root
@@ -13,7 +13,7 @@
     mode: "0755"
 
 - name: Install network-transaction
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: "{{ item }}"
     dest: /usr/libexec/b2ct/{{ item }}
     owner: root
@@ -22,7 +22,7 @@
   loop: [network-runtime, network-transaction]
 
 - name: Write the unit that undoes an unconfirmed change at boot
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/b2ct-network-restore.service.j2
     dest: /etc/systemd/system/b2ct-network-restore.service
     owner: root
@@ -31,7 +31,7 @@
   register: __network_unit
 
 - name: Enable the unit that undoes an unconfirmed change
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-network-restore.service
     enabled: true
     daemon_reload: "{{ __network_unit is changed }}"

@@ -9,7 +9,7 @@
          | intersect(__network_staged.needed_addresses) }}
   block:
     - name: Discard the prepared change
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: /var/lib/b2ct/network/pending
         state: absent
 

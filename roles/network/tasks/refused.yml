@@ -1,7 +1,7 @@
 ---
 # If only the other hosts got a new VLAN tag or MTU, they would be cut off from the cluster members.
 - name: Discard the change that the members have refused
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/b2ct/network/pending
     state: absent
 

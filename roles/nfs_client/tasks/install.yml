@@ -12,7 +12,7 @@
     name: "{{ __nfs_client_packages }}"
 
 - name: Install the program that tests a folder
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: nfs-probe
     # With the slash, the folder is created.
     dest: "{{ __nfs_client_program | dirname }}/"

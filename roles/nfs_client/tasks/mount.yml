@@ -33,7 +33,7 @@
 
     # So oneadmin cannot fill the local disk even if somebody stops the units.
     - name: Close the mount point to all but root
-      ansible.builtin.file:
+      b2ct.cloud.file:
         path: "{{ __nfs_client_mount.path }}"
         state: directory
         owner: root
@@ -41,7 +41,7 @@
         mode: "0755"
 
 - name: Write the units
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/nfs.{{ item }}.j2
     dest: /etc/systemd/system/{{ __nfs_client_unit }}.{{ item }}
     owner: root
@@ -55,14 +55,14 @@
   block:
     # systemd cannot put it below a folder that the admin has mounted; there it starts at the next boot.
     - name: Mount the folder whenever it is needed
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: "{{ __nfs_client_unit }}.automount"
         enabled: true
         state: "{{ omit if __nfs_client_mounted else 'started' }}"
         daemon_reload: "{{ __nfs_client_units is changed }}"
 
     - name: Mount the folder now and at boot
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: "{{ __nfs_client_unit }}.mount"
         enabled: true
         state: started

@@ -23,7 +23,7 @@
   ansible.builtin.import_tasks: not_moved.yml
 
 - name: Write the service accounts' files to the standby node
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ item.content | b64decode }}"
     dest: "{{ item.source }}"
     owner: oneadmin

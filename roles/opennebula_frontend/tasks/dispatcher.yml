@@ -19,7 +19,7 @@
 
 # The dispatcher starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Start the dispatcher together with oned
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-dispatcher.service
     daemon_reload: "{{ __opennebula_frontend_dispatcher is changed }}"
     enabled: true

@@ -1,6 +1,6 @@
 ---
 - name: Write the addresses from which images may be downloaded
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/downloads.json.j2
     dest: /etc/b2ct/downloads.json
     owner: root

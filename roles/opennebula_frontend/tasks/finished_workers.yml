@@ -9,7 +9,7 @@
   loop: [/var/lib/one/remotes/hooks/b2ct/finished_workers, /usr/local/sbin/b2ct-finished-workers]
 
 - name: Write the units that remove the workers that the hook has missed
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -20,7 +20,7 @@
 
 # The timer starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Start the timer together with oned
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-finished-workers.timer
     daemon_reload: "{{ __opennebula_frontend_units is changed }}"
     enabled: true

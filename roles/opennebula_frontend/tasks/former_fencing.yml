@@ -9,7 +9,7 @@
 
 # Without this file, the recovery timer does nothing.
 - name: Remove the list of hosts that the front-end no longer recovers
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/host-failure.json
     state: absent
   when: __opennebula_frontend_recovered_hosts | length == 0

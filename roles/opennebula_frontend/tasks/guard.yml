@@ -6,7 +6,7 @@
     state: present
 
 - name: Create the folders of the guard's driver and of the services' drop-ins
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -17,7 +17,7 @@
        + __opennebula_frontend_listening | map(attribute='unit') | map('regex_replace', '^(.*)$', '/etc/systemd/system/\1.service.d') | list }}
 
 - name: Write the allow list
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __opennebula_frontend_allow_list.text }}"
     dest: /etc/b2ct/allow-list.txt
     owner: root
@@ -32,7 +32,7 @@
   notify: Restart the guard
 
 - name: Install the auth driver that accepts only logins verified by the guard
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: authenticate.sh
     dest: /var/lib/one/remotes/auth/server_b2ct/authenticate
     owner: root
@@ -40,7 +40,7 @@
     mode: "0755"
 
 - name: Make OneFlow act with the rights of each service's owner
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: oneflow_owner.rb
     dest: /usr/libexec/b2ct/oneflow_owner.rb
     owner: root
@@ -51,7 +51,7 @@
 # OpenNebula's programs fall back to oneadmin's credentials unless ONE_AUTH names a regular file. These credentials never match,
 # because no account name contains a space.
 - name: Write invalid default credentials for FireEdge's subprocesses
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: |
       no login:none
     dest: /etc/b2ct/no-login
@@ -103,7 +103,7 @@
   ansible.builtin.import_tasks: local_ports.yml
 
 - name: Open the guard's sockets
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-guard.socket
     daemon_reload: "{{ __opennebula_frontend_guard_units is changed or __opennebula_frontend_drop_ins is changed }}"
     enabled: true

@@ -1,7 +1,7 @@
 ---
 # In a separate folder, because upgrades overwrite the package's files.
 - name: Create the folder of the site's hooks
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/remotes/hooks/b2ct
     state: directory
     owner: root

@@ -15,7 +15,7 @@
     mode: "0750"
 
 - name: Allow the hook to fence hosts
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sudoers.d/b2ct_fence.j2
     # Underscore in the name, because b2ct-* is reserved for the admins' sudoers files.
     dest: /etc/sudoers.d/b2ct_fence
@@ -26,7 +26,7 @@
   when: opennebula_frontend_fenced_hosts | length > 0
 
 - name: Create the folder of b2ct's settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct
     state: directory
     owner: root
@@ -34,7 +34,7 @@
     mode: "0755"
 
 - name: List the hosts that the front-end recovers
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: |
       {{ {'fenced': opennebula_frontend_fenced_hosts, 'cluster': opennebula_frontend_cluster_hosts, 'lvm': opennebula_frontend_lvm_hosts} | to_json }}
     dest: /etc/b2ct/host-failure.json
@@ -50,7 +50,7 @@
     mode: "0750"
 
 - name: Write the service and timer for host recovery
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -61,7 +61,7 @@
 
 # oned starts and stops the timer, so it follows a failover.
 - name: Start the recovery timer together with oned
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-host-recovery.timer
     daemon_reload: "{{ __opennebula_frontend_recovery is changed }}"
     enabled: true

@@ -1,6 +1,6 @@
 ---
 - name: Write the size of the hypervisors' caches
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ {'percent': opennebula_frontend_image_cache_percent | int} | to_json }}\n"
     dest: /etc/b2ct/image-cache.json
     owner: root
@@ -9,7 +9,7 @@
 
 # On the standby node of an HA pair, the driver's directory may be on a volume that is not mounted.
 - name: Check whether the transfer driver is here
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/one/remotes/tm/local/clone
   register: __opennebula_frontend_clone
 

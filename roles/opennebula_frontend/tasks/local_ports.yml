@@ -1,7 +1,7 @@
 ---
 # These rules must be loaded before the guard's socket for restores opens.
 - name: Write the rules for this node's accounts and OpenNebula's ports
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/local-ports.nft.j2
     dest: /etc/b2ct/local-ports.nft
     owner: root
@@ -20,7 +20,7 @@
   register: __opennebula_frontend_local_unit
 
 - name: Load the port rules now and at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-local-ports.service
     daemon_reload: "{{ __opennebula_frontend_local_unit is changed }}"
     enabled: true
@@ -35,6 +35,6 @@
   when: not ansible_check_mode
 
 - name: Remove the rule of earlier releases
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/fireedge.nft
     state: absent

@@ -5,13 +5,13 @@
     state: present
 
 - name: Check whether nginx is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/nginx/conf.d
   register: __opennebula_frontend_nginx
 
 # The distributions' default file defines another server on port 80.
 - name: Write nginx's configuration
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nginx/nginx.conf.j2
     dest: /etc/nginx/nginx.conf
     owner: root
@@ -24,7 +24,7 @@
     - Reload nginx
 
 - name: Write nginx's servers for OpenNebula
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nginx/conf.d/b2ct-opennebula.conf.j2
     dest: /etc/nginx/conf.d/b2ct-opennebula.conf
     owner: root
@@ -42,7 +42,7 @@
     booleans: [httpd_can_network_connect]
 
 - name: Start nginx
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nginx
     enabled: true
     state: started

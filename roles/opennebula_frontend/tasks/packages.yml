@@ -15,7 +15,7 @@
   when: opennebula_frontend_repository | length == 0 and not ansible_check_mode
 
 - name: Check whether OpenNebula was installed before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed_before
 
@@ -27,7 +27,7 @@
   when: opennebula_frontend_failover_address | length > 0
 
 - name: Keep the service from starting until it is set up
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: opennebula.service.d/b2ct-unconfigured.conf
     dest: /etc/systemd/system/opennebula.service.d/
     owner: root
@@ -58,6 +58,6 @@
   changed_when: false  # like the masking above
 
 - name: Check whether OpenNebula is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed

@@ -1,7 +1,7 @@
 ---
 # oned reads the password of this file only at its first start; password_change.yml applies later changes.
 - name: Create oneadmin's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/.one
     state: directory
     owner: oneadmin

@@ -1,6 +1,6 @@
 ---
 - name: Check whether the probe for PCI devices is here
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/one/remotes/etc/im/kvm-probes.d/pci.conf
   register: __opennebula_frontend_probe
 

@@ -20,7 +20,7 @@
 
     # A wider range in the distribution's 50-default.conf takes precedence.
     - name: Allow ICMP sockets at boot
-      ansible.builtin.copy:
+      b2ct.cloud.copy:
         content: |
           net.ipv4.ping_group_range = {{ __opennebula_frontend_gid.stdout }} {{ __opennebula_frontend_gid.stdout }}
         dest: /etc/sysctl.d/40-b2ct-ping.conf

@@ -10,7 +10,7 @@
   notify: Restart oned
 
 - name: Remove oned's former HTTP proxy
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/opennebula.service.d/b2ct-proxy.conf
     state: absent
   when: opennebula_frontend_proxy | length == 0

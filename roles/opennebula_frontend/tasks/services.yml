@@ -47,7 +47,7 @@
 
 # guacd connects FireEdge to VM consoles, and is started by FireEdge's unit. It has no authentication.
 - name: Bind guacd to loopback
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: |
       OPTS="-b 127.0.0.1"
     dest: /etc/one/guacd

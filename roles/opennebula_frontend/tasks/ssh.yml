@@ -6,21 +6,19 @@
   when: opennebula_frontend_datastore_volume | length > 0
 
 - name: Check whether the role san protects a mount point here
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
-    get_checksum: false
   register: __opennebula_frontend_protected
 
 - name: Inspect the folder of the datastores
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ opennebula_frontend_datastore_folder }}"
     follow: true
-    get_checksum: false
   register: __opennebula_frontend_datastores
 
 # A volume that the installer has mounted belongs to root. sshd accepts no key from a home that others can write to.
 - name: Give oneadmin its home, datastores and .ssh folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.key }}"
     state: directory
     owner: oneadmin

@@ -1,6 +1,6 @@
 ---
 - name: Tie the services for hooks and showback to oned
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: "{{ item }}.service.d/b2ct.conf"
     dest: /etc/systemd/system/{{ item }}.service.d/
     owner: root
@@ -27,7 +27,7 @@
   failed_when: __opennebula_frontend_states.rc not in [0, 3, 4]
 
 - name: Look for a pending restart of oned
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __opennebula_frontend_pending_file }}"
   register: __opennebula_frontend_pending
 
@@ -51,7 +51,7 @@
   ansible.builtin.import_tasks: not_moved.yml
 
 - name: Let the HA pair start OpenNebula
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __opennebula_frontend_unconfigured }}"
     state: absent
 
@@ -70,7 +70,7 @@
   when: opennebula_frontend_active and not ansible_check_mode
 
 - name: Enable oned, or keep it stopped
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: "{{ opennebula_frontend_active and opennebula_frontend_failover_address | length == 0 }}"
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
@@ -117,7 +117,7 @@
   ansible.builtin.import_tasks: not_moved.yml
 
 - name: Start the other services, or keep them stopped
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: "{{ opennebula_frontend_active and opennebula_frontend_failover_address | length == 0 }}"
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"

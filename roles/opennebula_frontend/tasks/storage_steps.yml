@@ -1,6 +1,6 @@
 ---
 - name: Create the folders of the storage guard
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -9,7 +9,7 @@
   loop: [/etc/b2ct, /usr/libexec/b2ct, /etc/systemd/system/opennebula.service.d]
 
 - name: Install the scripts that the storage guard needs
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: "{{ item | basename }}"
     dest: "{{ item }}"
     owner: root
@@ -41,7 +41,7 @@
     dest: /usr/libexec/b2ct/storage_step
 
 - name: Route the storage drivers through the guard
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: "{{ item.src }}"
     dest: "{{ item.dest }}"
     owner: root

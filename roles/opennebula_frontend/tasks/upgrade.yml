@@ -1,7 +1,7 @@
 ---
 # The migrated files have new keys, and some of them make a service listen on all addresses.
 - name: Check whether OpenNebula is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed
 

@@ -29,7 +29,7 @@
 
 # The timer starts and stops with oned, so neither runs on the standby node of an HA pair.
 - name: Enable the timer of uploads
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-uploads.timer
     daemon_reload: "{{ __opennebula_frontend_upload_units is changed or __opennebula_frontend_upload_drop_ins is changed }}"
     enabled: true

@@ -1,6 +1,6 @@
 ---
 - name: Start the timer of uploads together with oned
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-uploads.timer
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
 

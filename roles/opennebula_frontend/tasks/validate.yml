@@ -26,7 +26,7 @@
     quiet: true
 
 - name: Check whether the TLS certificate exists
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ opennebula_frontend_certificate }}/fullchain.pem"
   register: __opennebula_frontend_tls
 
@@ -39,7 +39,7 @@
     quiet: true
 
 - name: Check whether oned was started before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __opennebula_frontend_started }}"
   register: __opennebula_frontend_bootstrapped
 

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of the drivers' additions
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /usr/libexec/b2ct
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Let the VM driver call the hypervisors' port filters
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: route_ports.rb
     dest: /usr/libexec/b2ct/route_ports.rb
     owner: root
@@ -17,7 +17,7 @@
   notify: Restart oned
 
 - name: Look for the defaults of the KVM driver
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/vmm_exec/vmm_exec_kvm.conf
   register: __opennebula_frontend_kvm_defaults
 

@@ -1,8 +1,7 @@
 ---
 - name: Inspect the settings of the web interfaces
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/one/{{ item.file }}
-    get_checksum: false
   loop: "{{ __opennebula_frontend_web_interfaces }}"
   loop_control:
     label: "{{ item.file }}"

@@ -1,6 +1,6 @@
 ---
 - name: Keep a console's password when its VM is resumed, moved or reverted
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: keep-passwords.sh
     dest: /etc/b2ct/keep-passwords.sh
     owner: root

@@ -7,22 +7,20 @@
   when: opennebula_node_datastore_volume | length > 0
 
 - name: Check whether the role san protects a mount point here
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
-    get_checksum: false
   register: __opennebula_node_protected
 
 - name: Inspect the folders of the datastores
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item }}"
     follow: true
-    get_checksum: false
   loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
   register: __opennebula_node_folders
 
 # A volume that was mounted before the package was installed belongs to root. The change is not recursive.
 - name: Give oneadmin its home and the folders of the datastores
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.item }}"
     state: directory
     owner: oneadmin
@@ -35,7 +33,7 @@
   when: item.stat.mode | default('') != '0500' or not __opennebula_node_protected.stat.exists
 
 - name: Remove a former cache of images
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ opennebula_node_datastore_folders | first }}/.b2ct-cache"
     state: absent
   when: not opennebula_node_image_cache and opennebula_node_datastore_folders | length > 0

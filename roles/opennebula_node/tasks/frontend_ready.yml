@@ -1,7 +1,7 @@
 ---
 # A port passes nothing unless the front-end's driver has told the filter about it.
 - name: Look for the port filter
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/local/sbin/b2ct-port-filter
   register: __opennebula_node_filter_program
 

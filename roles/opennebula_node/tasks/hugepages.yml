@@ -12,7 +12,7 @@
     - Reserve huge pages
 
 - name: Check whether the unit for huge pages exists
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/b2ct-hugepages.service
   register: __opennebula_node_hugepages_unit
 

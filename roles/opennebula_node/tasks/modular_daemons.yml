@@ -19,7 +19,7 @@
   register: __opennebula_node_sockets
 
 - name: Remove these sockets
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: absent
   loop: "{{ __opennebula_node_sockets.files | default([]) | map(attribute='path') | sort }}"

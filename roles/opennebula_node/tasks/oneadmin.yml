@@ -8,7 +8,7 @@
   notify: Restart libvirt
 
 - name: Create oneadmin's .ssh folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/.ssh
     state: directory
     owner: oneadmin
@@ -17,7 +17,7 @@
   when: __opennebula_node_installed.stat.exists
 
 - name: Check whether the front-ends have ssh keys
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/one/.ssh/id_rsa.pub
   delegate_to: "{{ item }}"
   loop: "{{ __opennebula_node_frontends }}"

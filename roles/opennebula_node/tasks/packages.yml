@@ -15,7 +15,7 @@
   when: opennebula_node_repository | length == 0 and not ansible_check_mode
 
 - name: Check whether the package was installed before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/libvirt/qemu.conf
   register: __opennebula_node_installed_before
 
@@ -34,6 +34,6 @@
   when: not ansible_check_mode or __opennebula_node_installed_before.stat.exists
 
 - name: Check whether the package is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/libvirt/qemu.conf
   register: __opennebula_node_installed

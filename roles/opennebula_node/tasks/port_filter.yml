@@ -3,7 +3,7 @@
   ansible.builtin.import_tasks: frontend_ready.yml
 
 - name: Create the folder of the port filter's settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct
     state: directory
     owner: root
@@ -14,7 +14,7 @@
   ansible.builtin.import_tasks: port_settings.yml
 
 - name: Let oneadmin run the port filter
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sudoers.d/b2ct_port_filter.j2
     dest: /etc/sudoers.d/b2ct_port_filter
     owner: root
@@ -40,7 +40,7 @@
   notify: Restart the port filter
 
 - name: Start the port filter and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-port-filter.service
     daemon_reload: "{{ __opennebula_node_filter_unit is changed }}"
     enabled: true

@@ -19,7 +19,7 @@
   when: opennebula_node_addresses | length == 0
 
 - name: Tell the port filter the site's addresses
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/port-filter.json.j2
     dest: /etc/b2ct/port-filter.json
     owner: root

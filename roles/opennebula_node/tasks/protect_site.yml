@@ -3,7 +3,7 @@
   ansible.builtin.import_tasks: protect.yml
 
 - name: Look for the port filter's settings
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/b2ct/port-filter.json
   register: __opennebula_node_filter_settings
   when: __opennebula_node_deployed is not unreachable

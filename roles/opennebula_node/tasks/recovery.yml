@@ -1,6 +1,6 @@
 ---
 - name: Let oneadmin read Pacemaker's fencing history
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/sudoers.d/b2ct_fence_history.j2
     dest: /etc/sudoers.d/b2ct_fence_history
     owner: root
@@ -13,7 +13,7 @@
   when: opennebula_node_hold_volumes
   block:
     - name: Install b2ct-volumes
-      ansible.builtin.copy:
+      b2ct.cloud.copy:
         src: volumes.sh
         dest: /usr/local/sbin/b2ct-volumes
         owner: root
@@ -21,7 +21,7 @@
         mode: "0755"
 
     - name: Write the unit that holds the volumes
-      ansible.builtin.template:
+      b2ct.cloud.template:
         src: etc/systemd/system/b2ct-hold-volumes.service.j2
         dest: /etc/systemd/system/b2ct-hold-volumes.service
         owner: root
@@ -30,7 +30,7 @@
       register: __opennebula_node_hold_unit
 
     - name: Enable the unit that holds the volumes
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: b2ct-hold-volumes.service
         daemon_reload: "{{ __opennebula_node_hold_unit is changed }}"
         enabled: true

@@ -23,7 +23,7 @@
     - Create virtual functions of network cards
 
 - name: Check whether the unit for virtual functions exists
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/b2ct-virtual-functions.service
   register: __opennebula_node_functions_unit
 

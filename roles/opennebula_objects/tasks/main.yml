@@ -24,7 +24,7 @@
   register: __opennebula_objects_leftovers
 
 - name: Remove leftover copies of image files
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.path }}"
     state: absent
   loop: "{{ __opennebula_objects_leftovers.files }}"

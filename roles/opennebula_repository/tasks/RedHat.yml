@@ -10,7 +10,7 @@
   register: __opennebula_repository_caches
 
 - name: Remove that cache
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: absent
   loop: "{{ __opennebula_repository_caches.files | default([]) | map(attribute='path') | list }}"

@@ -24,7 +24,7 @@
     state: present
 
 - name: Create the folder of the key
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __opennebula_repository_key | dirname }}"
     state: directory
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Install apt's hook for held packages
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: 53b2ct-hold
     dest: /etc/apt/apt.conf.d/53b2ct-hold
     owner: root

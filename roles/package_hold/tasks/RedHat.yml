@@ -6,7 +6,7 @@
   changed_when: false  # read-only
 
 - name: Create the folders of dnf's plugins
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -16,7 +16,7 @@
   when: not ansible_check_mode
 
 - name: Install dnf's plugin for held packages
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: b2ct_hold.py
     dest: "{{ __package_hold_plugins.stdout }}/b2ct_hold.py"
     owner: root

@@ -15,7 +15,7 @@
     file: "{{ ansible_facts['os_family'] }}.yml"
 
 - name: Install b2ct-held-packages
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: held-packages.sh
     dest: /usr/local/sbin/b2ct-held-packages
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Write the list of held packages
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: list.j2
     dest: "{{ __package_hold_list }}"
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Check whether Heartbeat was set up before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/ha.d/haresources
   register: __pair_heartbeat_resources
 

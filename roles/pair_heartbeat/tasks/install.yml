@@ -13,6 +13,6 @@
     package_hold_sources: [heartbeat]
 
 - name: Check whether Heartbeat is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __pair_heartbeat_program }}"
   register: __pair_heartbeat_installed

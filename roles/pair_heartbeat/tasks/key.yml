@@ -1,8 +1,7 @@
 ---
 - name: Look for an unfinished key rotation
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/b2ct/next-key/pair_heartbeat
-    get_checksum: false
   register: __pair_heartbeat_next_key
 
 - name: Refuse to choose between the old key and the new one
@@ -41,7 +40,7 @@
   no_log: "{{ pair_heartbeat_secure_logging }}"
 
 - name: Write the key
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/ha.d/authkeys.j2
     dest: /etc/ha.d/authkeys
     owner: root

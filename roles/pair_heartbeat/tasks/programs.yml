@@ -1,6 +1,6 @@
 ---
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -13,7 +13,7 @@
     - /usr/local/lib/b2ct-ha
 
 - name: Install the programs that Heartbeat calls
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: "{{ item }}.j2"
     dest: /{{ item }}
     owner: root
@@ -39,7 +39,7 @@
   notify: Restart the watcher of the VIP
 
 - name: Write Heartbeat's systemd drop-in, which waits for the other node
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root

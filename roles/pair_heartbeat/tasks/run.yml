@@ -37,7 +37,7 @@
   when: __pair_heartbeat_installed.stat.exists
 
 - name: Start the watcher of the VIP and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-ha-vip
     enabled: true
     state: started

@@ -9,13 +9,13 @@
   when: pair_heartbeat_units | length > 0
 
 - name: Disable the units that Heartbeat starts
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     enabled: false
   loop: "{{ __pair_heartbeat_enabled.stdout_lines | default([]) | map('split') | map('first') }}"
 
 - name: Check whether the volumes' mount points exist
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item.mount }}"
   loop: "{{ pair_heartbeat_volumes }}"
   loop_control:
@@ -23,7 +23,7 @@
   register: __pair_heartbeat_places
 
 - name: Create the missing mount points
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.item.mount }}"
     state: directory
     owner: root

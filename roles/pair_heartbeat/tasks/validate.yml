@@ -40,7 +40,7 @@
     __pair_heartbeat_missing: "{{ pair_heartbeat_links | map(attribute='interface') | difference(__pair_heartbeat_names) }}"
 
 - name: Check whether the other node has a fence device
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json
   register: __pair_heartbeat_fence
 

@@ -1,6 +1,6 @@
 ---
 - name: Check whether the other node has fence devices besides SBD
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/b2ct/fence/{{ __pair_pacemaker_peer }}.json
   register: __pair_pacemaker_fence
 

@@ -1,6 +1,6 @@
 ---
 - name: Install b2ct-ha-alone
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: alone.sh
     dest: /usr/local/sbin/b2ct-ha-alone
     owner: root

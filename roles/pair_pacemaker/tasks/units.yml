@@ -34,13 +34,12 @@
       {{ __pair_pacemaker_managed.stdout | default('') | regex_findall(' type="([^"]+)"') | product(['', '.service']) | map('join') | list }}
 
 - name: Check whether a restore or an upgrade keeps OpenNebula stopped
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /var/lib/b2ct/opennebula-stopped
-    get_checksum: false
   register: __pair_pacemaker_stop_note
 
 - name: Disable the units that Pacemaker starts
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item | split | first }}"
     enabled: false
   loop: "{{ __pair_pacemaker_known.stdout_lines | default([]) | select('search', ' enabled( |$)') }}"
@@ -48,7 +47,7 @@
     label: "{{ item | split | first }}"
 
 - name: Check whether the volumes' mount points exist
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item.mount }}"
   loop: "{{ pair_pacemaker_volumes }}"
   loop_control:
@@ -56,7 +55,7 @@
   register: __pair_pacemaker_places
 
 - name: Create the missing mount points
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.item.mount }}"
     state: directory
     owner: root

@@ -25,7 +25,7 @@
 
 # Nothing else restarts it: half of a cluster would lose its quorum meanwhile.
 - name: Start corosync-qnetd with TLS, and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: corosync-qnetd
     enabled: true
     daemon_reload: "{{ not __qdevice_is_ready }}"

@@ -40,7 +40,7 @@
       changed_when: true
 
 - name: Record which CA has signed this member's certificate
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __qdevice_record }}"
     dest: "{{ __qdevice_record_file }}"
     owner: root

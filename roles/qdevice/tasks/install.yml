@@ -24,7 +24,7 @@
   when: __qdevice_repositories | length > 0
 
 - name: Create the folder of the systemd drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "/{{ __qdevice_drop_in | dirname }}"
     state: directory
     owner: root

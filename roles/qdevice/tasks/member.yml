@@ -18,7 +18,7 @@
       ansible.builtin.import_tasks: certificate.yml
 
     - name: Start corosync-qdevice
-      ansible.builtin.systemd_service:
+      b2ct.cloud.systemd_service:
         name: corosync-qdevice
         state: started
 

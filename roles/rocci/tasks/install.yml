@@ -13,7 +13,7 @@
     shell: /sbin/nologin
 
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -22,7 +22,7 @@
   loop: [/etc/b2ct, /opt/b2ct, "{{ __rocci_home }}"]
 
 - name: Copy the archive of rOCCI-server's root file system
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: "{{ rocci_system }}"
     dest: "{{ __rocci_home }}/system.tar.gz"
     owner: root
@@ -46,7 +46,7 @@
   when: not ansible_check_mode
 
 - name: Remove upstream's rate limits from a root file system that an earlier b2ct built
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __rocci_root }}/opt/rocci/server/config/initializers/rack_attack.rb"
     state: absent
   notify: Restart rOCCI-server

@@ -1,6 +1,6 @@
 ---
 - name: Write rOCCI-server's firewall
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/b2ct/rocci.nft.j2
     dest: "{{ __rocci_rules }}"
     owner: root
@@ -10,7 +10,7 @@
   notify: Load rOCCI-server's firewall
 
 - name: Write the unit of the firewall
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/b2ct-rocci-firewall.service.j2
     dest: /etc/systemd/system/b2ct-rocci-firewall.service
     owner: root
@@ -54,14 +54,14 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start rOCCI-server and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: rocci.service
     enabled: true
     state: started
   when: not (ansible_check_mode and __rocci_unit.changed)
 
 - name: Start the gate
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-rocci-gate.service
     state: started
   when: not (ansible_check_mode and __rocci_gate_unit.changed)
@@ -74,7 +74,7 @@
   register: __rocci_earlier
 
 - name: Remove the earlier root file systems
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.path }}"
     state: absent
   loop: "{{ __rocci_earlier.files }}"
@@ -88,7 +88,7 @@
       b2ct_rocci: "{{ lookup('ansible.builtin.file', 'b2ct_rocci.cil') }}"
 
 - name: Configure nginx for rOCCI-server
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nginx/conf.d/b2ct-rocci.conf.j2
     dest: "{{ __rocci_snippet }}"
     owner: root
@@ -101,7 +101,7 @@
     - Reload nginx for rOCCI-server
 
 - name: Start nginx and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nginx
     enabled: true
     state: started

@@ -9,7 +9,7 @@
   when: rocci_system | length == 0
 
 - name: Check whether the root file system is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __rocci_root }}"
   register: __rocci_installed
 

@@ -1,8 +1,7 @@
 ---
 - name: Check whether LVM has a devices file
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __san_devices_file }}"
-    get_checksum: false
   register: __san_list
 
 - name: Read LVM's devices file

@@ -38,7 +38,7 @@
   when: san_driver == 'gfs2'
 
 - name: Create the folder of Pacemaker's systemd drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/systemd/system/pacemaker.service.d
     state: directory
     owner: root
@@ -47,7 +47,7 @@
   when: san_driver == 'gfs2'
 
 - name: Order the services at boot and shutdown
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/pacemaker.service.d/b2ct-san.conf.j2
     dest: /etc/systemd/system/pacemaker.service.d/b2ct-san.conf
     owner: root

@@ -33,7 +33,7 @@
 
 # Also with existing sessions: at shutdown the unit logs out, after the services that use the disks have stopped.
 - name: Log in at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __san_iscsi_service }}"
     enabled: true
     state: started

@@ -3,7 +3,7 @@
   ansible.builtin.import_tasks: mount_point.yml
 
 - name: Protect the mount point whenever Pacemaker starts
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf.j2
     dest: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
     owner: root
@@ -40,7 +40,7 @@
   when: inventory_hostname == __san_first
 
 - name: Set the owner of the shared folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ san_mount }}"
     state: directory
     owner: "{{ san_owner }}"

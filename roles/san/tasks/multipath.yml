@@ -8,7 +8,7 @@
   when: __san_ready and 'path_grouping_policy' in san_multipath
 
 - name: Configure multipath
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/multipath.conf.j2
     dest: /etc/multipath.conf
     owner: root
@@ -18,7 +18,7 @@
   notify: Reload multipathd
 
 - name: Start multipathd and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: multipathd
     enabled: true
     state: started

@@ -6,7 +6,7 @@
   register: __squid_packages
 
 - name: Check whether squid has used the cache's folder before
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __squid_chosen.cache }}/00"
   register: __squid_used
 
@@ -19,13 +19,13 @@
   when: __squid_packages is changed and not __squid_used.stat.exists
 
 - name: Check whether squid is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __squid_chosen.program }}"
   register: __squid_program
   when: ansible_check_mode
 
 - name: Create the cache's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ __squid_chosen.cache }}"
     state: directory
     owner: "{{ __squid_chosen.user }}"
@@ -48,7 +48,7 @@
   notify: "{{ 'Reload squid' if __squid_used.stat.exists else 'Restart squid' }}"
 
 - name: Configure frontier-squid to use this configuration
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/squid/customize.sh.j2
     dest: "{{ __squid_chosen.customize }}"
     owner: root
@@ -58,7 +58,7 @@
   notify: Reload squid
 
 - name: Rotate the logs
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/logrotate.d/squid.j2
     dest: "{{ __squid_chosen.logrotate }}"
     owner: root

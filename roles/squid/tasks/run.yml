@@ -11,7 +11,7 @@
   when: not ansible_check_mode
 
 - name: Enable squid at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ __squid_chosen.service }}"
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of the service's systemd drop-in
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "/etc/systemd/system/{{ __squid_chosen.service }}.service.d"
     state: directory
     owner: root

@@ -1,7 +1,7 @@
 ---
 # These tasks run on the CA node, on behalf of every node of the play.
 - name: Check whether the CA node has b2ct-tls
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /usr/local/sbin/b2ct-tls
   delegate_to: "{{ __tls_authority }}"
   register: __tls_authority_tool

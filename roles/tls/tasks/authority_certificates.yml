@@ -8,7 +8,7 @@
   loop: "{{ tls_certificates | map(attribute='group', default='root') | unique | reject('equalto', 'root') }}"
 
 - name: Create the certificates' folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct/tls/{{ item.name }}
     state: directory
     owner: root
@@ -20,7 +20,7 @@
   no_log: "{{ tls_secure_logging }}"
 
 - name: Write the settings of each certificate
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ __tls_service | to_nice_json(indent=2) }}\n"
     dest: /etc/b2ct/tls/{{ item.name }}/service.json
     owner: root

@@ -17,7 +17,7 @@
 
 # An admin who replaces the CA on purpose deletes its files, but not its folder.
 - name: Look for the CA's folder
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ __tls_key_file | dirname }}"
   register: __tls_folder
   when: inventory_hostname == tls_authority

@@ -1,6 +1,6 @@
 ---
 - name: Check which units are installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/{{ item }}
   loop: [b2ct-tls-renew.timer, b2ct-tls-publish.socket]
   register: __tls_units
@@ -10,14 +10,14 @@
   ansible.builtin.meta: flush_handlers
 
 - name: Start the timer of the renewal
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-tls-renew.timer
     enabled: true
     state: started
   when: __tls_units.results[0].stat.exists
 
 - name: Start or stop publishing renewed certificates
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-tls-publish.socket
     enabled: "{{ __tls_publishes }}"
     state: "{{ __tls_publishes | ternary('started', 'stopped') }}"

@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item }}"
     state: directory
     owner: root
@@ -22,7 +22,7 @@
 
 # In check mode on a new node b2ct-tls is not installed yet.
 - name: Check whether b2ct-tls is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item }}"
   register: __tls_tools
   loop: [/usr/local/sbin/b2ct-tls, /usr/bin/openssl]

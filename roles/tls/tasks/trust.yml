@@ -1,6 +1,6 @@
 ---
 - name: Install the CA certificate
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ (__tls_made.stdout | from_json).certificate }}"
     dest: "{{ item }}"
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Write the units of the renewal
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root
@@ -10,7 +10,7 @@
   notify: Reload systemd
 
 - name: Write the units that publish renewed certificates
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/{{ item }}.j2
     dest: /etc/systemd/system/{{ item }}
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of b2ct's settings
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct
     state: directory
     owner: root
@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Write what is sent to APEL
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ usage_apel | to_nice_json }}\n"
     dest: /etc/b2ct/apel.json
     owner: root

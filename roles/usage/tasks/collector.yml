@@ -13,7 +13,7 @@
     dest: /usr/local/sbin/b2ct-usage
 
 - name: Create the folder of the store
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /var/lib/one/b2ct
     state: directory
     owner: oneadmin

@@ -1,6 +1,6 @@
 ---
 - name: Look for OpenNebula's probes of VMs
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: "{{ item | dirname }}"
   loop:
     - /var/lib/one/remotes/im/kvm-probes.d/vm/monitor/b2ct-cpu-probe
@@ -8,7 +8,7 @@
   register: __usage_probes
 
 - name: Add the probe for CPU time
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: b2ct-cpu-probe
     dest: "{{ item }}"
     owner: oneadmin

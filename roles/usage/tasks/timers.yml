@@ -1,6 +1,6 @@
 ---
 - name: Write the units
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/systemd/system/b2ct-usage.{{ item.1 }}.j2
     dest: /etc/systemd/system/{{ item.0.timer | replace('timer', item.1) }}
     owner: root
@@ -12,7 +12,7 @@
   register: __usage_units
 
 - name: Look for the timers that are installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/systemd/system/{{ item.timer }}
   loop: "{{ __usage_jobs }}"
   loop_control:
@@ -21,7 +21,7 @@
 
 # The timers start and stop with oned, so none runs on a standby node.
 - name: Let the wanted timers run together with oned, and stop the others
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item.timer }}"
     daemon_reload: "{{ __usage_units is changed }}"
     enabled: "{{ item.wanted }}"

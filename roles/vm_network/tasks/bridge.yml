@@ -1,6 +1,6 @@
 ---
 - name: Create the folder for b2ct's programs
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /usr/libexec/b2ct
     state: directory
     owner: root
@@ -21,7 +21,7 @@
   notify: Connect the bridge again
 
 - name: Create the bridge now and at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-vm-network.service
     enabled: true
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Create the folder of the gateway's rules
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: /etc/b2ct
     state: directory
     owner: root
@@ -38,7 +38,7 @@
 
 # Heartbeat skips a unit that is not installed yet, and tries again only at the next failover.
 - name: Start the gateway, and enable it at boot unless an HA pair manages it
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-vm-gateway.service
     enabled: "{{ vm_network_start_gateway }}"
     state: started

@@ -1,6 +1,6 @@
 ---
 - name: Write the program that creates the bridge
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: usr/libexec/b2ct/vm-network.j2
     dest: /usr/libexec/b2ct/vm-network
     owner: root

@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.key }}"
     state: directory
     owner: root
@@ -16,7 +16,7 @@
     label: "{{ item.key }}"
 
 - name: Write the key of the tunnel to sites
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     content: "{{ vpn_key }}\n"
     dest: /etc/wireguard/b2ct-sites.key
     owner: root
@@ -43,7 +43,7 @@
   notify: Restart the tunnel to sites
 
 - name: Install the program that answers another site's VPN test
-  ansible.builtin.copy:
+  b2ct.cloud.copy:
     src: echo.sh
     dest: /usr/libexec/b2ct/tunnel-echo
     owner: root

@@ -8,7 +8,7 @@
   check_mode: false
 
 - name: Start the tunnel to sites together with the gateway
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     daemon_reload: "{{ __vpn_sites_files is changed }}"
     enabled: "{{ true if item == 'b2ct-tunnel-sites.service' else omit }}"

@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the folders
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ item.key }}"
     state: directory
     owner: root
@@ -63,7 +63,7 @@
   notify: Restart the tunnel of workers
 
 - name: Start the tunnel of workers now and at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: b2ct-tunnel-workers.service
     daemon_reload: "{{ __workers_vpn_files is changed }}"
     enabled: true

@@ -5,7 +5,7 @@
     state: present
 
 - name: Create the web server's folder
-  ansible.builtin.file:
+  b2ct.cloud.file:
     path: "{{ wpad_folder }}"
     state: directory
     owner: root
@@ -13,7 +13,7 @@
     mode: "0755"
 
 - name: Write wpad.dat
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: srv/b2ct/www/wpad.dat.j2
     dest: "{{ wpad_folder }}/wpad.dat"
     owner: root
@@ -21,12 +21,12 @@
     mode: "0644"
 
 - name: Check whether nginx is installed
-  ansible.builtin.stat:
+  b2ct.cloud.stat:
     path: /etc/nginx/conf.d
   register: __wpad_nginx
 
 - name: Configure nginx for wpad.dat
-  ansible.builtin.template:
+  b2ct.cloud.template:
     src: etc/nginx/conf.d/b2ct-wpad.conf.j2
     dest: "{{ __wpad_snippet }}"
     owner: root
@@ -39,7 +39,7 @@
     - Reload nginx for wpad.dat
 
 - name: Start nginx and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: nginx
     enabled: true
     state: started

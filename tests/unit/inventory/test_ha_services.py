@@ -35,7 +35,7 @@ def test_a_deployment_starts_the_gateway_on_the_active_node(control2_variables, 
     """
     tasks = load(remote_clouds.ROLES / "vm_network/tasks/gateway.yml")
     (query,) = (task for task in tasks if "b2ct.cloud.pair_active" in task)
-    (start,) = (task for task in tasks if "ansible.builtin.systemd_service" in task)
+    (start,) = (task for task in tasks if "b2ct.cloud.systemd_service" in task)
     task_vars = {
         name: value for name, value in control2_variables.items() if name.startswith("vm_network")
     }
@@ -45,7 +45,7 @@ def test_a_deployment_starts_the_gateway_on_the_active_node(control2_variables, 
         all(evaluate(f"{{{{ {condition} }}}}", task_vars) for condition in start["when"])
         is is_active
     )
-    assert evaluate(start["ansible.builtin.systemd_service"]["enabled"], task_vars) is False
+    assert evaluate(start["b2ct.cloud.systemd_service"]["enabled"], task_vars) is False
 
 
 @pytest.mark.parametrize("had_vip", [True, False])

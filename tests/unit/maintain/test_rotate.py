@@ -94,7 +94,7 @@ def test_roles_first_check_for_key_file_of_unfinished_rotation(role, task_file):
         (collection_folder("roles") / role / f"tasks/{task_file}.yml").read_text()
     )[0]
     assert (
-        rotate._SharedKey(None, (), role, "", 0).file == first_task["ansible.builtin.stat"]["path"]
+        rotate._SharedKey(None, (), role, "", 0).file == first_task["b2ct.cloud.stat"]["path"]
     )
 
 

@@ -88,8 +88,8 @@ def test_description_line_counts_as_a_comment_only_in_a_systemd_unit() -> None:
     assert settings("Description=x\n", "/etc/x.conf") == ["Description=x"]
 
 
-def test_no_role_notifies_a_restart_from_the_builtin_template_module() -> None:
-    """With that module, a changed comment would restart the service."""
+def test_no_role_notifies_a_restart_from_a_plain_template() -> None:
+    """With that action, a changed comment would restart the service."""
 
     def all_tasks(items):
         for task in items or ():
@@ -101,5 +101,5 @@ def test_no_role_notifies_a_restart_from_the_builtin_template_module() -> None:
         f"{file.relative_to(ROOT)}: {task['name']}: use b2ct.cloud.config_file"
         for file in sorted(ROOT.glob("roles/*/tasks/*.yml"))
         for task in all_tasks(yaml.safe_load(file.read_text()))
-        if "ansible.builtin.template" in task and "Restart" in str(task.get("notify"))
+        if "b2ct.cloud.template" in task and "Restart" in str(task.get("notify"))
     ] == []

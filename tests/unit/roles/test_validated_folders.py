@@ -29,7 +29,7 @@ WRITERS = [
 def template_arguments(tasks_file: str, name: str) -> dict[str, Any]:
     """Return the arguments of the task that writes the template ``name``."""
     for task in yaml.safe_load((ROOT / "roles" / tasks_file).read_text()):
-        arguments = task.get("ansible.builtin.template") or task.get("b2ct.cloud.config_file")
+        arguments = task.get("b2ct.cloud.template") or task.get("b2ct.cloud.config_file")
         if arguments and arguments["src"].endswith(f"{name}.j2"):
             return arguments
     raise AssertionError(f"no task of its own writes {name}")

@@ -1,0 +1,84 @@
+"""Ask a host's shell whether a task has anything to do, which is ten times as quick as a module.
+
+An answer that is not clearly "nothing" leaves the task to Ansible's own action or module.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ansible.plugins.action import ActionBase
+
+#: The arguments that ``PathState.has_attributes`` compares.
+ATTRIBUTES = frozenset({"owner", "group", "mode"})
+#: An absolute path, or one below a user's home. Modules would also expand variables.
+_PLAIN_PATH = re.compile(r"(?P<home>~[a-z_][\w.-]*/|(?=/))(?P<rest>[^$\n]*)")
+_STATE_SCRIPT = (
+    "LC_ALL=C stat {follow} --format 'b2ct-state %f %u %U %g %G' -- {path} 2>&1"
+    " && if {checksum} && test -f {path}; then sha256sum <{path}; fi"
+)
+_STATE_OUTPUT = re.compile(
+    r"^b2ct-state (?P<mode>\w+) (?P<uid>\d+) (?P<user>\S+) (?P<gid>\d+) (?P<group>\S+)\r?$"
+    r"(?:\n(?P<sha256>[0-9a-f]{64}) )?",
+    re.MULTILINE,
+)
+#: stat has the same exit code for a path that it may not see, or that is on a stale mount.
+_ABSENT_OUTPUT = re.compile(r"^stat: cannot stat.*: No such file or directory\r?$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class PathState:
+    """What is at a path. ``mode`` is ``st_mode``, and 0 if there is nothing."""
+
+    mode: int = 0
+    #: The number and the name of its owner, and of its group.
+    owner: tuple[str, ...] = ()
+    group: tuple[str, ...] = ()
+    sha256: str = ""
+
+    def has_attributes(self, arguments: Mapping[str, Any]) -> bool:
+        """Return whether owner, group and mode are surely as a task's arguments give them."""
+        permissions = self.mode & 0o7777
+        spellings = {
+            "owner": self.owner,
+            "group": self.group,
+            "mode": (f"{permissions:04o}", f"0{permissions:o}"),
+        }
+        return all(arguments[name] in spellings[name] for name in ATTRIBUTES & arguments.keys())
+
+
+class ShellFirstAction(ActionBase):
+    """An action that can inspect a path without a module."""
+
+    def _path_state(
+        self, path: object, *, follow: bool = False, checksum: bool = False
+    ) -> PathState | None:
+        """Return what is at a path, or None if the shell cannot tell."""
+        plain_path = _PLAIN_PATH.fullmatch(path) if isinstance(path, str) else None
+        if not plain_path:
+            return None
+        script = _STATE_SCRIPT.format(
+            path=plain_path["home"] + shlex.quote(plain_path["rest"]),
+            follow="--dereference" if follow else "",
+            checksum="true" if checksum else "false",
+        )
+        output = self._low_level_execute_command(script)["stdout"]
+        if _ABSENT_OUTPUT.search(output):
+            return PathState()
+        fields = _STATE_OUTPUT.search(output)
+        if not fields:
+            return None
+        owner = (fields["uid"], fields["user"])
+        group = (fields["gid"], fields["group"])
+        return PathState(int(fields["mode"], 16), owner, group, fields["sha256"] or "")
+
+    def _run_builtin(self, module: str, task_vars: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+        """Run one of Ansible's modules with the task's arguments."""
+        try:
+            return dict(self._execute_module(f"ansible.legacy.{module}", task_vars=task_vars))
+        finally:
+            self._remove_tmp_path(self._connection._shell.tmpdir)

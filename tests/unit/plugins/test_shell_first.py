@@ -1,0 +1,174 @@
+"""The actions that ask the shell first do what Ansible's own do, with no module for a right path."""
+
+from __future__ import annotations
+
+import json
+import os
+import pwd
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.containers.places import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
+
+USER = pwd.getpwuid(os.getuid()).pw_name
+RIGHT_FILE = "echo text >it; chmod 0640 it"
+RIGHT_FOLDER = "mkdir -m 0750 it"
+COPY = {"content": "text\n", "dest": "it", "owner": USER, "group": str(os.getgid()), "mode": "0640"}
+TEMPLATE = {"src": "text.j2", "dest": "it", "mode": "0640", "validate": "grep -q text %s"}
+FOLDER = {"path": "it", "state": "directory", "owner": USER, "mode": "0750"}
+ABSENT = {"path": "it", "state": "absent"}
+ODD_NAME = "it 's; `x` *"
+#: By name: the action, its arguments, and the shell command that prepares its folder.
+RIGHT = {
+    "content": ("copy", COPY, RIGHT_FILE),
+    "odd_name": ("copy", COPY | {"dest": ODD_NAME}, f'{RIGHT_FILE}; mv it "it \'s; \\`x\\` *"'),
+    "into_folder": ("copy", {"src": "plain", "dest": "it/"}, "mkdir it; echo text >it/plain"),
+    "template": ("template", TEMPLATE, RIGHT_FILE),
+    "folder": ("file", FOLDER, RIGHT_FOLDER),
+    "absent": ("file", ABSENT, ":"),
+    "exists": ("stat", {"path": "it"}, RIGHT_FILE),
+    "missing": ("stat", {"path": "it/below"}, ":"),
+    "dangling": ("stat", {"path": "it"}, "ln -s nowhere it"),
+    "dangling_followed": ("stat", {"path": "it", "follow": True}, "ln -s nowhere it"),
+    "followed": ("stat", {"path": "it", "follow": True}, "mkdir -m 0500 real; ln -s real it"),
+}
+LEFT_TO_ANSIBLE = {
+    "new_file": ("template", TEMPLATE, ":"),
+    "other_text": ("template", TEMPLATE, f"{RIGHT_FILE}; echo more >>it"),
+    "invalid": ("template", TEMPLATE | {"validate": "false %s"}, "echo old >it"),
+    "other_mode": ("copy", COPY, f"{RIGHT_FILE}; chmod 0644 it"),
+    "setuid": ("copy", COPY, f"{RIGHT_FILE}; chmod 4640 it"),
+    "other_owner": ("copy", COPY | {"owner": "nobody"}, RIGHT_FILE),
+    "other_group": ("copy", COPY | {"group": "65534"}, RIGHT_FILE),
+    "link_to_right_file": ("copy", COPY, f"{RIGHT_FILE}; mv it real; ln -s real it"),
+    "folder_for_file": ("copy", COPY, RIGHT_FOLDER),
+    "unknown_argument": ("copy", COPY | {"setype": "etc_t"}, RIGHT_FILE),
+    "new_folder": ("file", FOLDER, ":"),
+    "setgid_folder": ("file", FOLDER, f"{RIGHT_FOLDER}; chmod g+s it"),
+    "file_for_folder": ("file", FOLDER, "touch it; chmod 0750 it"),
+    "link_to_folder": ("file", FOLDER, "mkdir -m 0700 real; ln -s real it"),
+    "recursive": ("file", FOLDER | {"recurse": True}, f"{RIGHT_FOLDER}; touch it/below"),
+    "dangling_link": ("file", ABSENT, "ln -s nowhere it"),
+    "loop_of_links": ("stat", {"path": "it", "follow": True}, "ln -s it it"),
+}
+CASES = RIGHT | LEFT_TO_ANSIBLE
+#: By name: the arguments, and what systemctl answers to is-enabled and is-active.
+UNITS = {
+    "running": ({"enabled": True, "state": "started", "daemon_reload": False}, "enabled active"),
+    "disabled": ({"enabled": True, "state": "started"}, "disabled active"),
+    "until_reboot": ({"enabled": True}, "enabled-runtime active"),
+    "failed": ({"enabled": True, "state": "started"}, "enabled failed"),
+    "to_stop": ({"state": "stopped"}, "enabled active"),
+    "to_reload": ({"state": "started", "daemon_reload": True}, "enabled active"),
+    "to_restart": ({"state": "restarted"}, "enabled active"),
+}
+SYSTEMCTL = """\
+#!/bin/sh
+for unit; do :; done
+set -- "$1" $(cat "$(dirname "$0")/$unit")
+case $1 in is-enabled) echo "$2" ;; is-active) echo "$3" ;; *) exit 1 ;; esac
+"""
+
+
+def run_tasks(folder, tasks, *options):
+    """Run the tasks by name; return their results, and the names of those that ran a module."""
+    python = folder / "python"
+    python.write_text(f'#!/bin/sh\necho "$TASK" >>{folder}/modules\nexec {sys.executable} "$@"\n')
+    python.chmod(0o755)
+    (folder / "modules").touch()
+    (folder / "plain").write_text("text\n")
+    (folder / "text.j2").write_text("{{ 'te' ~ 'xt' }}\n")
+    steps = [
+        task | {"register": name, "ignore_errors": True, "environment": {"TASK": name}}
+        for name, task in tasks.items()
+    ]
+    results = "{" + ", ".join(f"'{name}': {name}" for name in tasks) + "}"
+    report = {"content": "{{ " + results + " | to_json }}", "dest": str(folder / "results")}
+    play = {
+        "hosts": "localhost",
+        "gather_facts": False,
+        "vars": {"ansible_python_interpreter": str(python), "ansible_pipelining": True},
+        "tasks": [*steps, {"copy": report, "check_mode": False}],
+    }
+    (folder / "play.yml").write_text(json.dumps([play]))
+    subprocess.run(
+        [Path(sys.executable).with_name("ansible-playbook"), "play.yml", "--diff", *options],
+        cwd=folder,
+        env=os.environ | {"PATH": f"{folder}:{os.environ['PATH']}"},
+        stdin=subprocess.DEVNULL,
+        check=True,
+    )
+    ran_module = set((folder / "modules").read_text().split())
+    return json.loads((folder / "results").read_text()), ran_module
+
+
+def run_cases(folder, collection, options):
+    """Return each case's outcome and files, and the cases that ran a module."""
+    tasks = {}
+    for name, (action, arguments, command) in CASES.items():
+        (folder / "cases" / name).mkdir(parents=True)
+        subprocess.run(["sh", "-ec", command], cwd=folder / "cases" / name, check=True)
+        key = "dest" if "dest" in arguments else "path"
+        path = f"{folder}/cases/{name}/{arguments[key]}"
+        tasks[name] = {f"{collection}.{action}": arguments | {key: path}}
+    results, ran_module = run_tasks(folder, tasks, *options)
+    outcomes = {}
+    for name, result in results.items():
+        listing = "find . -printf '%p %M %u %g %l\n' -type f -exec cat {} ';' | sort"
+        files = subprocess.check_output(["sh", "-c", listing], cwd=folder / "cases" / name)
+        stat = result.get("stat", {})
+        has_diff = bool(result["changed"] and result.get("diff"))
+        facts = (stat.get("exists"), stat.get("mode"), has_diff)
+        outcomes[name] = (result["changed"], result["failed"], facts, files)
+    return outcomes, ran_module
+
+
+@pytest.mark.parametrize("options", [[], ["--check"]], ids=["real", "check"])
+def test_outcomes_equal_ansibles_and_only_wrong_paths_cost_a_module(tmp_path, options):
+    expected, _ = run_cases(tmp_path / "builtin", "ansible.builtin", options)
+
+    outcomes, ran_module = run_cases(tmp_path / "ours", "b2ct.cloud", options)
+
+    assert outcomes == expected
+    assert ran_module == set(LEFT_TO_ANSIBLE)
+
+
+def test_only_a_unit_in_the_wanted_state_costs_no_module(tmp_path):
+    (tmp_path / "systemctl").write_text(SYSTEMCTL)
+    (tmp_path / "systemctl").chmod(0o755)
+    tasks = {}
+    for name, (arguments, answers) in UNITS.items():
+        (tmp_path / name).write_text(answers)
+        tasks[name] = {"b2ct.cloud.systemd_service": {"name": name, **arguments}}
+
+    results, ran_module = run_tasks(tmp_path, tasks)
+
+    assert ran_module == set(UNITS) - {"running"}
+    assert (results["running"]["changed"], results["running"]["failed"]) == (False, False)
+
+
+def test_roles_write_files_with_owner_and_mode_and_ask_the_shell_first():
+    """ansible-lint demands a mode only of the actions that it knows."""
+
+    def all_tasks(tasks):
+        for task in tasks or ():
+            yield task
+            for key in ("block", "rescue", "always"):
+                yield from all_tasks(task.get(key))
+
+    faults = []
+    for file in ROOT.glob("roles/*/tasks/*.yml"):
+        for task in all_tasks(yaml.safe_load(file.read_text())):
+            if "ansible.builtin.template" in task:
+                faults.append(f"{file}: {task['name']}: use b2ct.cloud.template")
+            for action in ("copy", "template", "config_file", "file"):
+                arguments = task.get(f"b2ct.cloud.{action}", {"state": "absent"})
+                if arguments.get("state") != "absent" and not {"owner", "mode"} <= {*arguments}:
+                    faults.append(f"{file}: {task['name']}: give owner and mode")
+    assert faults == []
