@@ -357,9 +357,9 @@ plain-molecule-test: setup-test ## Run plain molecule as an ordinary user, with 
 fuzz: setup-test ## Run the property tests and the simulated lives with new random input
 	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/simulation
 
-bench: setup-test ## Measure the speed of loading, the inventory, rendering and building media
+bench: setup-test ## Measure the speed of loading, large sites, rendering and building media
 	$(BIN)/python benchmarks/load.py
-	$(BIN)/python benchmarks/inventory.py
+	$(BIN)/python benchmarks/scale.py
 	$(BIN)/python benchmarks/media.py
 	$(BIN)/python benchmarks/render.py
 	$(BIN)/python benchmarks/usage.py

@@ -26,10 +26,11 @@ class Case:
 
 @dataclass
 class Result:
-    """The seconds of each round, and the largest resident memory in MB."""
+    """The elapsed and CPU seconds of each round, and the largest resident memory in MB."""
 
     case: Case
     seconds: list[float] = field(default_factory=list)
+    cpu_seconds: list[float] = field(default_factory=list)
     peak_mb: float = 0.0
 
     @property
@@ -52,8 +53,9 @@ def measure(
             _empty_folder(folder)
             before()
             os.sync()
-            seconds, peak = _run(result.case.argv, folder)
+            seconds, cpu_seconds, peak = _run(result.case.argv, folder)
             result.seconds.append(seconds)
+            result.cpu_seconds.append(cpu_seconds)
             result.peak_mb = max(result.peak_mb, peak)
     _empty_folder(folder)
     return results
@@ -81,8 +83,8 @@ def table(results: Sequence[Result]) -> str:
     return "\n".join(lines)
 
 
-def _run(argv: tuple[str, ...], folder: Path) -> tuple[float, float]:
-    """Run a command with ``folder`` as $OUT; return its seconds and its peak memory in MB."""
+def _run(argv: tuple[str, ...], folder: Path) -> tuple[float, float, float]:
+    """Run a command with ``folder`` as $OUT; return its seconds, CPU seconds and peak MB."""
     started_at = time.monotonic()
     # posix_spawn: a forked child would count this process's memory as its own.
     environment = {**os.environ, "OUT": str(folder)}
@@ -91,7 +93,7 @@ def _run(argv: tuple[str, ...], folder: Path) -> tuple[float, float]:
     seconds = time.monotonic() - started_at
     if status:
         raise SystemExit(f"failed ({os.waitstatus_to_exitcode(status)}): {argv[0]} {argv[-1]}")
-    return seconds, usage.ru_maxrss / 1000
+    return seconds, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1000
 
 
 def _empty_folder(folder: Path) -> None:

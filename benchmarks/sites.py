@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 from pathlib import Path
+from typing import Any
+
+import yaml
 
 EXAMPLE = Path(__file__).resolve().parents[1] / "inventories" / "example" / "site.yml"
+REFERENCE = EXAMPLE.parents[1] / "reference" / "site.yml"
 _EXAMPLE_NODES = 6
 _FIRST_ADDRESS = int(IPv4Address("10.20.4.1"))
 _NAT_NETWORK = """\
@@ -43,3 +47,29 @@ def _hypervisor_yaml(index: int) -> str:
         f"    macs: {{{macs}}}\n"
         f"    addresses: {{service: {IPv4Address(_FIRST_ADDRESS + index)}}}\n"
     )
+
+
+def reference_site(nodes: int, users: int) -> dict[str, Any]:
+    """Return the reference site (HA pair, SAN, Squid, rOCCI) with so many nodes and users.
+
+    The users have passwords and quotas, and twenty of them form a group. At most 16 hypervisors
+    use the SAN, which is the limit of GFS2.
+    """
+    site = yaml.safe_load(REFERENCE.read_text().replace("10.20.0.0/24", "10.20.0.0/16"))
+    for number in range(3, nodes - 1):
+        site["nodes"][f"node{number}"] = {
+            "macs": {"eno1": f"52:54:01:00:{number >> 8:02x}:{number & 255:02x}"},
+            "addresses": {"service": str(IPv4Address(_FIRST_ADDRESS + number))},
+        }
+    site["cluster"]["nodes"] = list(site["nodes"])[2:18]
+    cloud = site["opennebula"]
+    cloud["datastores"] = {name: {"tm_mad": "qcow2"} for name in ("system", "default")}
+    for number in range(users):
+        group = f"team{number // 20}"
+        cloud.setdefault("groups", {}).setdefault(group, {"admins": [f"user{number}"]})
+        cloud["users"][f"user{number}"] = {
+            "groups": [group],
+            "attributes": {"EMAIL": f"user{number}@example.org"},
+            "quota": {"vm": {"VMS": 1 + number % 9}},
+        }
+    return site
