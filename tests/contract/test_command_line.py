@@ -53,7 +53,12 @@ def test_main_help_lists_commands_in_their_groups() -> None:
         section.split(":")[0].lower(): tuple(re.findall(r"(?m)^  (\S+)", section))
         for section in sections
     }
-    assert commands_by_group == GROUPS
+    assert commands_by_group == {group: tuple(names) for group, names in GROUPS.items()}
+
+
+def test_summaries_in_main_help_equal_those_of_the_commands() -> None:
+    for summaries in GROUPS.values():
+        assert summaries == {name: COMMANDS[name].short_help for name in summaries}
 
 
 def test_command_list_shows_first_help_sentence_untruncated() -> None:

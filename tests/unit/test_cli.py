@@ -73,3 +73,15 @@ def test_ansible_gets_utf8_locale_when_workstation_uses_latin1(
     monkeypatch.setenv("LC_ALL", "de_DE.ISO-8859-1")
     monkeypatch.setattr(sys, "getfilesystemencoding", lambda: "iso8859-1")
     assert playbook._build_environment(3, playbook.PlaybookOptions(Path()))["LC_ALL"] == "C.UTF-8"
+
+
+def test_main_help_imports_few_modules_besides_click() -> None:
+    """The commands together import several hundred."""
+    program = (
+        "import sys, click; before = set(sys.modules); from b2ct.cli import main;"
+        "main(['--help'], standalone_mode=False);"
+        "print(*set(sys.modules) - before, file=sys.stderr)"
+    )
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True)
+    assert b"support-bundle" in result.stdout
+    assert len(result.stderr.split()) <= 60, result.stderr
