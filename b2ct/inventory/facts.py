@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from b2ct.inventory.shared import shared_mapping
 from b2ct.model import RELEASES, Disk, Link, ResolvedNode, Site
 
 #: Only this Python has the dnf or apt bindings. Ansible would prefer any newer Python that it
@@ -40,7 +41,10 @@ def site_facts(site: Site) -> dict[str, Any]:
         "b2ct_packages": [
             package.name for package in site.install.packages if not package.excluded
         ],
-        "b2ct_opennebula": site.opennebula.model_dump(mode="json"),
+        "b2ct_opennebula": {
+            key: shared_mapping(f"b2ct_opennebula.{key}", part) if isinstance(part, dict) else part
+            for key, part in site.opennebula.model_dump(mode="json").items()
+        },
     }
 
 

@@ -1,4 +1,4 @@
-"""Store long values, which have an entry per node and many hosts need, only once.
+"""Store long values, which have an entry per node or user and many hosts need, only once.
 
 Ansible repeats even a group's variables for each host, in ``ansible-inventory --list`` and whenever
 it expands them. So the hosts get only a reference to a long value: a template with the lookup

@@ -26,7 +26,6 @@ from b2ct.model.opennebula.cloud import (
     CERTIFICATE_DRIVER,
     DIRECTORY_DRIVERS,
     CloudAccount,
-    CloudGroup,
     CloudHost,
     CloudImage,
     CloudObjects,
@@ -42,22 +41,25 @@ USER_PASSWORDS = "vault_opennebula_user_passwords"
 _VIRTIO = {"DEV_PREFIX": "vd"}
 #: Only admins may run operations that write a guest's memory to disk, now or on a schedule.
 _NO_MEMORY_SAVING = {"VM_ADMIN_OPERATIONS": "suspend,stop,snapshot,sched-action"}
-_HOSTS_VARIABLE = "opennebula_objects_hosts"
+#: The lists that grow with the nodes or the users.
+_LONG_LISTS = {
+    f"opennebula_objects_{kind}" for kind in ("hosts", "groups", "users", "quotas", "acls")
+}
 _COMMON_FIELDS = {"owner", "group", "mode", "attributes"}
 
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the lists of OpenNebula objects by kind, each in the order of site.yml.
 
-    Empty lists are left out. The host list grows with the site, so it is stored only once for all
-    nodes (``shared_list``), unless it holds secrets, which a shared value must not.
+    Empty lists are left out. A list that grows with the site is stored only once for all nodes
+    (``shared_list``), unless it refers to secrets, which a shared value cannot.
     """
     cloud = with_workers(site)
     all_acls = cloud.acls + (site.marketplace.acls() if site.marketplace else ())
     acls = {rule.scope: rule for rule in all_acls}.values()  # a service's own rule wins
     variables: dict[str, Any] = {
         "opennebula_objects_clusters": _object_entries(cloud.clusters.items()),
-        _HOSTS_VARIABLE: _host_entries(site),
+        "opennebula_objects_hosts": _host_entries(site),
         "opennebula_objects_datastores": _datastore_entries(site),
         "opennebula_objects_networks": [
             network_variable(site, _object_entry(name, network, _COMMON_FIELDS), network)
@@ -76,9 +78,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_templates": [
             _template_entry(site, name, template) for name, template in cloud.templates.items()
         ],
-        "opennebula_objects_groups": [
-            _group_entry(site, name, group) for name, group in cloud.groups.items()
-        ],
+        "opennebula_objects_groups": _group_entries(site, cloud),
         "opennebula_objects_users": [
             _user_entry(site, name, user) for name, user in cloud.users.items()
         ],
@@ -92,10 +92,9 @@ def site_variables(site: Site) -> dict[str, Any]:
         for name, entries in variables.items()
         if entries
     }
-    if _HOSTS_VARIABLE in non_empty and not any(
-        "secret_attributes" in entry for entry in non_empty[_HOSTS_VARIABLE]
-    ):
-        non_empty[_HOSTS_VARIABLE] = shared_list(_HOSTS_VARIABLE, non_empty[_HOSTS_VARIABLE])
+    for name in _LONG_LISTS & non_empty.keys():
+        if not any("secret_attributes" in entry for entry in non_empty[name]):
+            non_empty[name] = shared_list(name, non_empty[name])
     default_quota = cloud.default_quota.model_dump(mode="json", exclude_defaults=True)
     if default_quota:
         non_empty["opennebula_objects_default_quota"] = default_quota
@@ -243,17 +242,18 @@ def _template_entry(site: Site, name: str, template: CloudTemplate) -> dict[str,
     return entry
 
 
-def _group_entry(site: Site, name: str, group: CloudGroup) -> dict[str, Any]:
-    """Return a group's entry. One that exists only for workers is marked as ``service``."""
-    entry = _object_entry(name, group, {"admins", "may_create", "attributes"})
+def _group_entries(site: Site, cloud: CloudObjects) -> list[dict[str, Any]]:
+    """Return an entry for each group. One that exists only for workers is marked as ``service``."""
     groups_of_people = set(site.opennebula.groups)
     for user in site.opennebula.users.values():
         groups_of_people.update(user.groups)
     if site.identity and site.identity.ldap:
         groups_of_people.update(site.identity.ldap.groups.values())
-    if name not in groups_of_people:
-        entry["service"] = True
-    return entry
+    return [
+        _object_entry(name, group, {"admins", "may_create", "attributes"})
+        | ({} if name in groups_of_people else {"service": True})
+        for name, group in cloud.groups.items()
+    ]
 
 
 def _user_entry(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from b2ct.inventory import Inventory, inventory
 from b2ct.inventory.shared import MAX_INLINE_ENTRIES
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.fleet import fleet
-from benchmarks.sites import site_text
+from benchmarks.sites import reference_site, site_text
 from tests.support.ansible.inventory import EXAMPLE, ansible
 
 NODE_COUNT = MAX_INLINE_ENTRIES + 8
@@ -57,6 +57,16 @@ def test_size_of_hypervisor_variables_is_independent_of_site_size(tmp_path: Path
             }
         )
     assert sizes[0] == sizes[1]
+
+
+def test_size_of_hypervisor_variables_is_independent_of_the_number_of_users(tmp_path: Path) -> None:
+    sizes = set()
+    for users in (700, 1400):  # more than MAX_INLINE_ENTRIES groups
+        (tmp_path / "site.yml").write_text(json.dumps(reference_site(5, users), indent=1))
+        site_inventory, _ = inventory(load_site(tmp_path)).with_references()
+        variables = variables_of_host(site_inventory, "node1")
+        sizes.add(len(json.dumps(variables, default=lambda secret: secret.name)))
+    assert len(sizes) == 1
 
 
 def test_small_site_uses_no_references_to_shared_values() -> None:
