@@ -28,6 +28,7 @@ The constants are read without importing the file: only the process that runs th
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -132,7 +133,8 @@ def select_areas(available: tuple[Area, ...], names: Iterable[str]) -> tuple[Are
 def _read_area(file: Path) -> Area:
     """Build an Area from a check file's constants and functions, without importing it."""
     try:
-        tree = ast.parse(file.read_text(encoding="utf-8"), str(file))
+        text = file.read_text(encoding="utf-8")
+        tree = ast.parse(text, str(file))
     except (OSError, ValueError, SyntaxError) as error:
         raise B2ctError(f"cannot read the checks {file}: {error}") from None
     name = file.stem.removeprefix("test_")
@@ -146,7 +148,8 @@ def _read_area(file: Path) -> Area:
         )
     units = _string_tuple(file, "UNITS", constants["UNITS"])
     roles = _string_tuple(file, "ROLES", constants["ROLES"])
-    _refuse_retired_names(file, tree, roles if "ROLES" in declared else ())
+    if file.parent != BUILTIN_CHECKS:
+        _refuse_retired_names(file, tree, roles if "ROLES" in declared else ())
     # A site's own check file may use one of these names for something else, as in LIMIT = 90.
     constants |= {
         constant: () for constant in _CAUSE_CONSTANTS if "test" not in repr(constants.get(constant))
@@ -156,8 +159,7 @@ def _read_area(file: Path) -> Area:
         for constant in _CHECK_LIST_CONSTANTS
     )
     area = Area(name, file, groups, units, roles, *check_lists)
-    functions = (node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
-    return replace(area, checks=tuple(name for name in functions if name.startswith("test")))
+    return replace(area, checks=tuple(re.findall(r"(?m)^[ \t]*def (test\w*)", text)))
 
 
 def _refuse_retired_names(file: Path, tree: ast.Module, roles: tuple[str, ...]) -> None:

@@ -127,6 +127,7 @@ def run_areas(
     unless the fleet has more than ``MAX_CONNECTIONS`` hosts.
     """
     epoch = time.time()
+    worker.preload(area for _, host_areas in plan for area in host_areas)
     # With shared connections, the caller ends leftover processes: it may have started other
     # programs.
     process_cleanup = nullcontext() if shared else contained()

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import importlib
 import inspect
 import os
 import re
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -62,6 +63,20 @@ _WHERE_CLAUSE = re.compile(
     r"^assert (?:not )?(?P<value>True|False|None|\d+)\n \+  where (?P=value) = (?P<what>[^\n]+)"
 )
 _TESTINFRA_INTERNALS = re.compile(r"testinfra\.|b2ct://|<class '")
+
+
+def preload(areas: Iterable[Area]) -> None:
+    """Import what b2ct's own check files need, before the fork, so that no worker repeats that.
+
+    The check files themselves do not stay imported, because pytest may rewrite their assertions.
+    """
+    loaded = set(sys.modules)
+    for area in areas:
+        if area.file.parent == BUILTIN_CHECKS:
+            importlib.import_module(f"b2ct.verify.checks.{area.file.stem}")
+    for name in sys.modules.keys() - loaded:
+        if name.startswith("b2ct.verify.checks.test_"):
+            del sys.modules[name]
 
 
 def run(job: Job, send: Send) -> None:
