@@ -85,7 +85,7 @@ def arguments_by_role() -> dict[str, frozenset[str]]:
     variables_by_role = {}
     for file in collection_folder("roles").glob("*/meta/argument_specs.yml"):
         role = file.parents[1].name
-        entry_points = _read_yaml(file)["argument_specs"].values()
+        entry_points = read_yaml(file)["argument_specs"].values()
         variables_by_role[role] = frozenset(
             name for entry_point in entry_points for name in entry_point.get("options", ())
         )
@@ -101,7 +101,7 @@ def role_declaration(role: str) -> Declaration | None:
     file = collection_folder("roles") / role / "meta" / "b2ct.yml"
     if not file.is_file():
         return None
-    data = _read_yaml(file)
+    data = read_yaml(file)
     _refuse_unknown(file, "key", data if isinstance(data, dict) else (), Declaration.model_fields)
     try:
         declared = Declaration.model_validate(data)
@@ -143,7 +143,7 @@ def role_inputs(role: str) -> frozenset[str]:
 def role_variables(role: str, file: str) -> dict[str, Any]:
     """Return the variables of a role in one of its files, such as ``defaults/main``."""
     path = collection_folder("roles") / role / f"{file}.yml"
-    return _read_yaml(path) or {} if path.is_file() else {}
+    return read_yaml(path) or {} if path.is_file() else {}
 
 
 def declared_packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
@@ -182,7 +182,8 @@ def _refuse_unknown(
             raise B2ctError(f"{file}: unknown {kind} {name!r}", hint)
 
 
-def _read_yaml(file: Path) -> Any:  # noqa: ANN401 - raw YAML
+def read_yaml(file: Path) -> Any:  # noqa: ANN401 - raw YAML
+    """Return the data of a role's YAML file."""
     try:
         return yaml.load(file.read_bytes(), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a safe loader
     except yaml.YAMLError as error:

@@ -11,6 +11,7 @@ from functools import cache
 from typing import Any
 
 from b2ct.data import collection_folder
+from b2ct.declarations.roles import read_yaml
 from b2ct.documents.leaves import leaves
 from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.text import debug
@@ -84,12 +85,9 @@ def expand_variables(loader: Any, inventory_vars: Mapping[str, Any], prefix: str
 @cache
 def _role_defaults() -> Mapping[str, Any]:
     """Return the merged default variables of all roles in the collection."""
-    from ansible.parsing.dataloader import DataLoader
-
-    loader = DataLoader()
     defaults: dict[str, Any] = {}
     for file in sorted(collection_folder("roles").glob("*/defaults/main.yml")):
-        defaults |= loader.load_from_file(str(file)) or {}
+        defaults |= read_yaml(file) or {}
     return defaults
 
 
