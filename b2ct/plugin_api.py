@@ -13,17 +13,17 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.image.local import local_files
 from b2ct.inventory import Inventory, Secret, inventory, needed_secrets, protections
 from b2ct.inventory.secrets import check_required_secret
-from b2ct.inventory.shared import SITE_FILE, STORES, Reference
-from b2ct.load import VAULT_FILE, load_site, read_site
+from b2ct.inventory.shared import MAX_INLINE_ENTRIES, SITE_FILE, STORES, Reference, shared_mapping
+from b2ct.load import VAULT_FILE, read_site
 from b2ct.load.typed import refuse_newer_format
 from b2ct.load.vault_text import FORMAT_KEY, with_quoted_secrets
 from b2ct.model import Site
 
 __all__ = [
-    "FORMAT_KEY", "SITE_FILE", "STORES", "VAULT_FILE", "B2ctError", "Inventory", "ProblemsError",
-    "Reference", "Secret", "Site", "check_required_secret", "counts_as_changed", "inventory",
-    "load_site", "local_files", "needed_secrets", "protections", "read_site", "refuse_newer_format",
-    "with_quoted_secrets",
+    "FORMAT_KEY", "MAX_INLINE_ENTRIES", "SITE_FILE", "STORES", "VAULT_FILE", "B2ctError",
+    "Inventory", "ProblemsError", "Reference", "Secret", "Site", "check_required_secret",
+    "counts_as_changed", "inventory", "local_files", "needed_secrets", "protections", "read_site",
+    "refuse_newer_format", "shared_mapping", "with_quoted_secrets",
 ]  # fmt: skip
 
 

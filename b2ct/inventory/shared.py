@@ -16,7 +16,7 @@ MAX_INLINE_ENTRIES: Final = 32
 
 
 class SharedValue:
-    """A long value without secrets. It equals ``whole`` minus the entries in ``without``."""
+    """A long value with no ``Secret``. It equals ``whole`` minus the entries in ``without``."""
 
     name: str
     whole: list[Any] | dict[str, Any]

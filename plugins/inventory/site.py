@@ -17,8 +17,9 @@ description:
     variables of the group C(all). Their names begin with C(b2ct_).
   - Sets the variables of this collection's roles, whose names begin with the role's name. Secrets
     are references to variables of C(vault.yml).
-  - Sets a value with an entry for each node, if there are more than 32, to a call of the lookup
-    P(b2ct.cloud.shared#lookup). Playbooks get the value; C(ansible-inventory) shows the call.
+  - Sets a value with an entry for each node or user, if there are more than 32, to a call of the
+    lookup P(b2ct.cloud.shared#lookup). Playbooks get the value; C(ansible-inventory) shows the
+    call.
   - Adds the variables of the C(vault.yml) beside the C(site.yml) to the group C(all) when Ansible
     has a vault password. Without one they stay undefined, and a warning is shown.
   - C(group_vars) and C(host_vars) beside the C(site.yml) override what this plugin sets.
@@ -106,6 +107,7 @@ except ImportError:  # before 2.19
 with contextlib.suppress(ImportError):
     from b2ct.plugin_api import (
         FORMAT_KEY,
+        MAX_INLINE_ENTRIES,
         SITE_FILE,
         STORES,
         VAULT_FILE,
@@ -120,6 +122,7 @@ with contextlib.suppress(ImportError):
         protections,
         read_site,
         refuse_newer_format,
+        shared_mapping,
         with_quoted_secrets,
     )
     from b2ct.plugin_api import inventory as inventory_of
@@ -181,6 +184,15 @@ def _for_ansible(value: Any) -> Any:  # noqa: ANN401 - JSON's types
     return wrap_var(value) if "{" in value else trust_as_template(value)
 
 
+def _is_long_text_mapping(value: object) -> bool:
+    """Return whether a vault variable has many passwords, none of them an inline ``!vault``."""
+    return (
+        isinstance(value, Mapping)
+        and len(value) > MAX_INLINE_ENTRIES
+        and all(isinstance(part, str) for part in (*value, *value.values()))
+    )
+
+
 class InventoryModule(BaseInventoryPlugin):
     """Fills Ansible's inventory from a site file."""
 
@@ -237,12 +249,17 @@ class InventoryModule(BaseInventoryPlugin):
                 {"message": hazard.message, "hint": hazard.hint} for hazard in loaded.hazards
             ]
             self.inventory.set_variable("all", "b2ct_hazards", _for_ansible(hazards))
+        for name, value in secrets.items():
+            if _is_long_text_mapping(value):
+                plain = {str.__str__(key): str.__str__(text) for key, text in value.items()}
+                reference = store.with_references(shared_mapping(name, plain))
+                self.inventory.set_variable("all", name, _for_ansible(reference))
+            else:
+                self.inventory.set_variable("all", name, value)
         if store.references:
             file = str(Path(path).absolute())
             STORES[file] = store
             self.inventory.set_variable("all", SITE_FILE, _for_ansible(file))
-        for name, value in secrets.items():
-            self.inventory.set_variable("all", name, value)
 
     def _add_groups(self, site_inventory: Inventory) -> None:
         """Add the site's hosts, groups and child groups to Ansible's inventory."""

@@ -7,9 +7,9 @@ name: shared
 short_description: Returns a long value that many hosts of a site share
 version_added: "0.1.0"
 description:
-  - Some variables have an entry for each node, such as C(base_hosts). If they have more than 32,
-    the inventory plugin P(b2ct.cloud.site#inventory) sets them to a call of this lookup, so that
-    the inventory does not grow with the square of the nodes.
+  - Some variables have an entry for each node or user, such as C(base_hosts). If they have more
+    than 32, the inventory plugin P(b2ct.cloud.site#inventory) sets them to a call of this lookup,
+    so that the inventory does not grow with the square of the nodes.
   - In your own playbooks, use the variable, not this lookup.
 options:
   _terms:
@@ -49,10 +49,11 @@ _raw:
   elements: raw
 """
 
-from pathlib import Path
 from typing import Any
 
 from ansible.errors import AnsibleLookupError
+from ansible.inventory.data import InventoryData
+from ansible.plugins.loader import inventory_loader
 from ansible.plugins.lookup import LookupBase
 from ansible_collections.b2ct.cloud.plugins.plugin_utils.b2ct_package import require_b2ct
 
@@ -63,19 +64,17 @@ class LookupModule(LookupBase):
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:  # noqa: ANN401
         """Return the shared value that the inventory stores under each name in ``terms``."""
         require_b2ct("the lookup b2ct.cloud.shared")
-        from b2ct.plugin_api import STORES, B2ctError, inventory, load_site
+        from b2ct.plugin_api import STORES
 
         self.set_options(direct=kwargs)
         site_file = str(self.get_option("site"))
+        if site_file not in STORES:  # the inventory is the saved output of ansible-inventory
+            inventory_loader.get("b2ct.cloud.site").parse(InventoryData(), self._loader, site_file)
         try:
-            if site_file not in STORES:  # the inventory is the saved output of ansible-inventory
-                _, STORES[site_file] = inventory(load_site(Path(site_file))).with_references()
             variant, without = self.get_option("variant"), self.get_option("without")
             return [STORES[site_file].value(str(name), variant, without) for name in terms]
-        except B2ctError as error:
-            raise AnsibleLookupError(f"{site_file}: {error.message}; run b2ct check") from None
         except LookupError:
             raise AnsibleLookupError(
                 f"{site_file} has no shared value {', '.join(terms)}; use that file as"
-                " the inventory"
+                " the inventory, with its vault password"
             ) from None

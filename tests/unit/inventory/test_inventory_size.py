@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
+from ansible.parsing.vault import VaultLib, VaultSecret
 
 from b2ct.inventory import Inventory, inventory
 from b2ct.inventory.shared import MAX_INLINE_ENTRIES
@@ -137,3 +139,41 @@ def test_playbook_gets_expanded_shared_values(tmp_path: Path, source: str) -> No
     assert result.returncode == 0, result.stdout + result.stderr
     actual = json.loads(base64.b64decode(result.stdout.split("RESULT")[1].split('"')[0]))
     assert actual == {"own": expected, "by_hostvars": expected}
+
+
+@pytest.mark.slow
+@pytest.mark.ansible_release
+def test_many_passwords_are_stored_once_and_stay_literal(tmp_path: Path) -> None:
+    """Also in an exported inventory, and for b2ct, which must hide them in its logs."""
+    site = reference_site(5, NODE_COUNT)
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(site, sort_keys=False))
+    passwords = {name: f"{{{{1+1}}}}'secret-{name}" for name in site["opennebula"]["users"]}
+    passwords |= {"user1": "0123456789012", "user2": '{"like":"json"}'}
+    text = yaml.safe_dump({"vault_opennebula_user_passwords": passwords})
+    (tmp_path / "vault.yml").write_bytes(VaultLib().encrypt(text, VaultSecret(b"vault password")))
+    (tmp_path / "password").write_text("vault password")
+    unlock = "--vault-password-file=password"
+    export = ("-i", "site.yml", "--list", "--yaml", "--output=saved.yml")
+    assert ansible("ansible-inventory", unlock, *export, cwd=tmp_path).returncode == 0
+    saved = (tmp_path / "saved.yml").read_text()
+    assert "secret-user3" not in saved and "user3@" not in saved
+
+    found = [
+        "opennebula_objects_user_passwords",
+        "hostvars.node1.vault_opennebula_user_passwords",
+        "b2ct_opennebula.users.user3.attributes.EMAIL",
+        "opennebula_objects_quotas | length",
+    ]
+    task = {"debug": {"msg": f"RESULT{{{{ [{', '.join(found)}] | to_json | b64encode }}}}"}}
+    play = [{"hosts": "node1", "gather_facts": False, "tasks": [task]}]
+    (tmp_path / "play.yml").write_text(json.dumps(play))
+    for source in ("site.yml", "saved.yml"):
+        result = ansible("ansible-playbook", unlock, "-i", source, "play.yml", cwd=tmp_path)
+        assert result.returncode == 0, result.stdout + result.stderr
+        actual = json.loads(base64.b64decode(result.stdout.split("RESULT")[1].split('"')[0]))
+        assert actual == [passwords, passwords, "user3@example.org", NODE_COUNT]
+
+    vault = VaultOptions(password_files=(str(tmp_path / "password"),))
+    (target,) = fleet(tmp_path / "site.yml", ("control1",), vault).targets
+    assert {*target.secrets} >= {*passwords.values()}
+    assert target.variables["opennebula_objects_user_passwords"] == passwords
