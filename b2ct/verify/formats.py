@@ -10,6 +10,7 @@ from dataclasses import asdict
 from textwrap import indent, shorten, wrap
 from xml.etree import ElementTree as Xml
 
+from b2ct.inventory.groups import NODES_GROUP
 from b2ct.leftovers import report as leftovers
 from b2ct.opennebula.trial.report import step_lines
 from b2ct.text.console import human_count, human_time
@@ -116,7 +117,7 @@ def _host_lines(
     ``same_failures`` maps each failed check to all checks that failed alike, on any host. A failure
     that may follow from one of the ``root_causes`` gets only one short line.
     """
-    roles = ", ".join(group for group in host.groups if group != "all")
+    roles = ", ".join(group for group in host.groups if group not in ("all", NODES_GROUP))
     yield f"{host.host} ({host.address}; {roles})" if roles else f"{host.host} ({host.address})"
     passed = host.count(Outcome.PASSED)
     shown_journals: set[str] = set()
