@@ -29,6 +29,7 @@
         name: b2ct.cloud.opennebula_node
         tasks_from: protect_site.yml
         rolespec_validate: false
+      when: __opennebula_node_deployed.has_cloud is not defined  # or the stage base has just asked
 
 - name: Set up fencing on the control nodes
   hosts: "{{ query('b2ct.cloud.nodes', 'control') }}"

@@ -10,6 +10,9 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 from ansible_collections.b2ct.cloud.plugins.module_utils.node import packing
 
+#: Built on import, and so once: Ansible loads an action before it forks for each task and host.
+_ARCHIVE = packing.archive(packing.sources())
+
 
 class ActionModule(ActionBase):
     """Copy the archive of all node programs, and the entry point script of one of them."""
@@ -37,7 +40,7 @@ class ActionModule(ActionBase):
         with tempfile.TemporaryDirectory() as folder:
             archive = Path(folder, archive_path.name)
             entry = Path(folder, "entry")
-            archive.write_bytes(packing.archive(packing.sources()))
+            archive.write_bytes(_ARCHIVE)
             entry.write_text(script, encoding="utf-8")
             # With a final slash, copy creates the folder.
             archive_arguments = {

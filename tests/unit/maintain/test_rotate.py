@@ -93,9 +93,7 @@ def test_roles_first_check_for_key_file_of_unfinished_rotation(role, task_file):
     first_task = yaml.safe_load(
         (collection_folder("roles") / role / f"tasks/{task_file}.yml").read_text()
     )[0]
-    assert (
-        rotate._SharedKey(None, (), role, "", 0).file == first_task["b2ct.cloud.stat"]["path"]
-    )
+    assert rotate._SharedKey(None, (), role, "", 0).file == first_task["b2ct.cloud.stat"]["path"]
 
 
 @pytest.mark.main_path

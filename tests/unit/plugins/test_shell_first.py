@@ -14,8 +14,6 @@ import yaml
 
 from tests.containers.places import ROOT
 
-pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
-
 USER = pwd.getpwuid(os.getuid()).pw_name
 RIGHT_FILE = "echo text >it; chmod 0640 it"
 RIGHT_FOLDER = "mkdir -m 0750 it"
@@ -129,6 +127,8 @@ def run_cases(folder, collection, options):
     return outcomes, ran_module
 
 
+@pytest.mark.slow
+@pytest.mark.ansible_release
 @pytest.mark.parametrize("options", [[], ["--check"]], ids=["real", "check"])
 def test_outcomes_equal_ansibles_and_only_wrong_paths_cost_a_module(tmp_path, options):
     expected, _ = run_cases(tmp_path / "builtin", "ansible.builtin", options)
@@ -139,6 +139,8 @@ def test_outcomes_equal_ansibles_and_only_wrong_paths_cost_a_module(tmp_path, op
     assert ran_module == set(LEFT_TO_ANSIBLE)
 
 
+@pytest.mark.slow
+@pytest.mark.ansible_release
 def test_only_a_unit_in_the_wanted_state_costs_no_module(tmp_path):
     (tmp_path / "systemctl").write_text(SYSTEMCTL)
     (tmp_path / "systemctl").chmod(0o755)
@@ -151,6 +153,23 @@ def test_only_a_unit_in_the_wanted_state_costs_no_module(tmp_path):
 
     assert ran_module == set(UNITS) - {"running"}
     assert (results["running"]["changed"], results["running"]["failed"]) == (False, False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("file", "found"), [("other", False), ("unit-1", True), ("last", True)])
+def test_traces_are_those_that_the_role_declares(tmp_path, file, found):
+    role = tmp_path / "roles/thing"
+    for folder in ("meta", "tasks"):
+        (role / folder).mkdir(parents=True)
+    feature = {"traces": [f"{tmp_path}/unit-*", f"{tmp_path}/last"]}
+    (role / "meta/b2ct.yml").write_text(json.dumps({"feature": feature}))
+    (role / "tasks/main.yml").write_text("- {b2ct.cloud.traces: , register: search}\n")
+    (tmp_path / file).touch()
+    tasks = {"role": {"include_role": {"name": "thing"}}, "shown": {"debug": {"var": "search"}}}
+
+    results, ran_module = run_tasks(tmp_path, tasks)
+
+    assert (results["shown"]["search"]["found"], ran_module) == (found, set())
 
 
 def test_roles_write_files_with_owner_and_mode_and_ask_the_shell_first():
