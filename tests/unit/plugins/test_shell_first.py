@@ -1,4 +1,4 @@
-"""The actions that ask the shell first do what Ansible's own do, with no module for a right path."""
+"""Actions that ask the shell first do what Ansible's own do, with no module for a right path."""
 
 from __future__ import annotations
 
