@@ -5,4 +5,4 @@
 
 - name: Set up kernel arguments and PCI devices, or withdraw them
   ansible.builtin.include_tasks: manage.yml
-  when: (hardware_kernel_arguments + hardware_passthrough + hardware_offered_devices) | length > 0 or __hardware_traces.found
+  when: (hardware_kernel_arguments or hardware_passthrough or hardware_offered_devices) | length > 0 or __hardware_traces.found
