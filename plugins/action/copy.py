@@ -9,6 +9,7 @@ from typing import Any
 
 from ansible.module_utils.common.text.converters import to_bytes
 from ansible.plugins.action import copy
+from ansible.utils.hashing import secure_hash
 from ansible_collections.b2ct.cloud.plugins.plugin_utils.shell_first import (
     ATTRIBUTES,
     ShellFirstAction,
@@ -25,32 +26,34 @@ class ActionModule(ShellFirstAction, copy.ActionModule):
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Return "unchanged" if content, owner, group and mode are right; else run ``copy``."""
         if wanted := self._wanted_file():
-            path, content = wanted
+            path, sha256 = wanted
             state = self._path_state(path, checksum=True)
             if (
                 state
                 and stat.S_ISREG(state.mode)
-                and state.sha256 == hashlib.sha256(content).hexdigest()
+                and state.sha256 == sha256
                 and state.has_attributes(self._task.args)
             ):
                 return {"changed": False, "dest": path}
         return dict(super().run(tmp, task_vars))
 
-    def _wanted_file(self) -> tuple[str, bytes] | None:
-        """Return the path and content of the task's one file, or None if that is not plain."""
+    def _wanted_file(self) -> tuple[str, str] | None:
+        """Return the path and SHA-256 of the task's one file, or None if that is not plain."""
         arguments = self._task.args
         dest = arguments.get("dest")
         content = arguments.get("content")
         if not (arguments.keys() <= _KNOWN_ARGUMENTS and isinstance(dest, str)):
             return None
-        if "src" not in arguments:
-            return (dest, to_bytes(content)) if isinstance(content, str) else None
+        if arguments.get("src") is None:
+            if not isinstance(content, str):
+                return None
+            return dest, hashlib.sha256(to_bytes(content)).hexdigest()
         source = Path(self._find_needle("files", arguments["src"]))
         if content is not None or not source.is_file():
             return None
         path = dest + source.name if dest.endswith("/") else dest
         decrypted = self._loader.get_real_file(str(source))
         try:
-            return path, Path(decrypted).read_bytes()
+            return path, secure_hash(decrypted, hashlib.sha256)
         finally:
             self._loader.cleanup_tmp_file(decrypted)

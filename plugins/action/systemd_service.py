@@ -7,12 +7,15 @@ from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.plugin_utils.shell_first import ShellFirstAction
 
+_SHOW_STATES = "show --value --property=LoadState,ActiveState"
+_LOADED = ("show --value --property=LoadState", "loaded")
 #: For each argument and value, the query of systemctl and the answer that leaves nothing to do.
+#: A unit may still run and be enabled when its file is invalid or gone, which fails the module.
 _SETTLED = {
     ("enabled", True): ("is-enabled", "enabled"),
     ("enabled", False): ("is-enabled", "disabled"),
-    ("state", "started"): ("is-active", "active"),
-    ("state", "stopped"): ("show --value --property=LoadState,ActiveState", "loaded\ninactive"),
+    ("state", "started"): (_SHOW_STATES, "loaded\nactive"),
+    ("state", "stopped"): (_SHOW_STATES, "loaded\ninactive"),
 }
 
 
@@ -27,10 +30,13 @@ class ActionModule(ShellFirstAction):
         if wanted.get("daemon_reload") is False:
             del wanted["daemon_reload"]
         if name and wanted and all(setting in _SETTLED for setting in wanted.items()):
-            tests = []
-            for setting in wanted.items():
-                query, answer = _SETTLED[setting]
-                tests.append(f'test "$(systemctl {query} -- {shlex.quote(name)})" = "{answer}"')
+            queries = [_SETTLED[setting] for setting in wanted.items()]
+            if "state" not in wanted:
+                queries.append(_LOADED)
+            tests = [
+                f'test "$(systemctl {query} -- {shlex.quote(name)})" = "{answer}"'
+                for query, answer in queries
+            ]
             if self._low_level_execute_command(" && ".join(tests))["rc"] == 0:
                 return {"changed": False, "name": name}
         return self._run_builtin("systemd_service", task_vars)

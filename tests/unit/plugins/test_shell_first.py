@@ -7,7 +7,9 @@ import os
 import pwd
 import subprocess
 import sys
+import tracemalloc
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -25,6 +27,7 @@ ODD_NAME = "it 's; `x` *"
 #: By name: the action, its arguments, and the shell command that prepares its folder.
 RIGHT = {
     "content": ("copy", COPY, RIGHT_FILE),
+    "null_source": ("copy", COPY | {"src": None}, RIGHT_FILE),
     "odd_name": ("copy", COPY | {"dest": ODD_NAME}, f'{RIGHT_FILE}; mv it "it \'s; \\`x\\` *"'),
     "into_folder": ("copy", {"src": "plain", "dest": "it/"}, "mkdir it; echo text >it/plain"),
     "template": ("template", TEMPLATE, RIGHT_FILE),
@@ -56,9 +59,14 @@ LEFT_TO_ANSIBLE = {
     "loop_of_links": ("stat", {"path": "it", "follow": True}, "ln -s it it"),
 }
 CASES = RIGHT | LEFT_TO_ANSIBLE
-#: By name: the arguments, and what systemctl answers to is-enabled and is-active.
+#: By name: the arguments, and what systemctl answers to is-enabled, ActiveState and LoadState.
 UNITS = {
     "running": ({"enabled": True, "state": "started", "daemon_reload": False}, "enabled active"),
+    "stopped": ({"enabled": False, "state": "stopped"}, "disabled inactive"),
+    "enabled": ({"enabled": True}, "enabled inactive"),
+    "file_removed": ({"state": "started"}, "not-found active not-found"),
+    "file_invalid": ({"enabled": True, "state": "started"}, "enabled active bad-setting"),
+    "only_enabled_invalid": ({"enabled": True}, "enabled inactive bad-setting"),
     "disabled": ({"enabled": True, "state": "started"}, "disabled active"),
     "until_reboot": ({"enabled": True}, "enabled-runtime active"),
     "failed": ({"enabled": True, "state": "started"}, "enabled failed"),
@@ -69,8 +77,17 @@ UNITS = {
 SYSTEMCTL = """\
 #!/bin/sh
 for unit; do :; done
-set -- "$1" $(cat "$(dirname "$0")/$unit")
-case $1 in is-enabled) echo "$2" ;; is-active) echo "$3" ;; *) exit 1 ;; esac
+read -r enabled active load <"$(dirname "$0")/$unit"
+case $* in
+is-enabled*) echo "$enabled" ;;
+is-active*) echo "$active" ;;
+*=LoadState,ActiveState*) echo "${load:-loaded}"; echo "$active" ;;
+*=LoadState*) echo "${load:-loaded}" ;;
+show*)
+    echo "LoadState=${load:-loaded}"; echo "ActiveState=$active"
+    test -z "$load" || echo "LoadError=$load" ;;
+*) exit 1 ;;
+esac
 """
 
 
@@ -151,8 +168,32 @@ def test_only_a_unit_in_the_wanted_state_costs_no_module(tmp_path):
 
     results, ran_module = run_tasks(tmp_path, tasks)
 
-    assert ran_module == set(UNITS) - {"running"}
+    for name in ("file_removed", "file_invalid", "only_enabled_invalid"):
+        assert results[name]["failed"], name
+    assert ran_module == set(UNITS) - {"running", "stopped", "enabled"}
     assert (results["running"]["changed"], results["running"]["failed"]) == (False, False)
+
+
+def test_copy_does_not_read_a_large_source_into_memory(tmp_path):
+    """The role rocci copies the archive of a whole system, in a worker for each host."""
+    from ansible.parsing.dataloader import DataLoader
+    from ansible_collections.b2ct.cloud.plugins.action.copy import ActionModule
+
+    size = 16 << 20
+    source = tmp_path / "archive"
+    source.write_bytes(bytes(size))
+    action = ActionModule.__new__(ActionModule)
+    action._task = SimpleNamespace(args={"src": str(source), "dest": "/archive"})
+    action._loader = DataLoader()
+    action._find_needle = lambda _, name: name
+    tracemalloc.start()
+    try:
+        assert action._wanted_file()
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert peak < size // 4
 
 
 @pytest.mark.slow
