@@ -13,6 +13,8 @@ class ActionModule(ShellFirstAction):
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Return ``exists``, and the ``mode`` of a path that exists, as ``stat`` does."""
         super().run(tmp, task_vars)
+        if self._has_short_name:
+            return self._run_builtin("stat", task_vars)
         _, options = self.validate_argument_spec(
             {
                 "path": {"type": "str", "required": True},

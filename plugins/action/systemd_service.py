@@ -25,6 +25,8 @@ class ActionModule(ShellFirstAction):
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Return "unchanged" if systemctl confirms each argument; else run the module."""
         super().run(tmp, task_vars)
+        if self._has_short_name:
+            return self._run_builtin("systemd_service", task_vars)
         wanted = dict(self._task.args)
         name = wanted.pop("name", None)
         if wanted.get("daemon_reload") is False:

@@ -54,12 +54,20 @@ class PathState:
 class ShellFirstAction(ActionBase):
     """An action that can inspect a path without a module."""
 
+    @property
+    def _has_short_name(self) -> bool:
+        """Whether the task says ``stat``, for example, and so expects all of Ansible's results.
+
+        The keyword ``collections: [b2ct.cloud]`` leads such a name to this collection's action.
+        """
+        return "." not in self._task.action
+
     def _path_state(
         self, path: object, *, follow: bool = False, checksum: bool = False
     ) -> PathState | None:
         """Return what is at a path, or None if the shell cannot tell."""
         plain_path = _PLAIN_PATH.fullmatch(path) if isinstance(path, str) else None
-        if not plain_path:
+        if not plain_path or self._has_short_name:
             return None
         script = _STATE_SCRIPT.format(
             path=plain_path["home"] + shlex.quote(plain_path["rest"]),

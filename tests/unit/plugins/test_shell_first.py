@@ -174,6 +174,28 @@ def test_only_a_unit_in_the_wanted_state_costs_no_module(tmp_path):
     assert (results["running"]["changed"], results["running"]["failed"]) == (False, False)
 
 
+@pytest.mark.slow
+@pytest.mark.ansible_release
+def test_short_names_stay_ansibles_in_a_play_that_lists_the_collection(tmp_path):
+    (tmp_path / "systemctl").write_text(SYSTEMCTL)
+    (tmp_path / "systemctl").chmod(0o755)
+    (tmp_path / "unit").write_text("enabled active")
+    path = str(tmp_path / "plain")
+    arguments = {
+        "stat": {"path": path, "get_mime": False},
+        "copy": {"content": "text\n", "dest": path},
+        "file": {"path": path, "state": "file"},
+        "systemd_service": {"name": "unit", "state": "started"},
+    }
+    tasks = {name: {name: arguments[name], "collections": ["b2ct.cloud"]} for name in arguments}
+
+    results, _ = run_tasks(tmp_path, tasks)
+
+    assert results["stat"]["stat"]["isreg"]
+    assert results["copy"]["size"] == results["file"]["size"] == len("text\n")
+    assert results["systemd_service"]["status"]["ActiveState"] == "active"
+
+
 def test_copy_does_not_read_a_large_source_into_memory(tmp_path):
     """The role rocci copies the archive of a whole system, in a worker for each host."""
     from ansible.parsing.dataloader import DataLoader
