@@ -32,7 +32,7 @@ def run_web_password(file: Path, *, check: bool = False) -> dict[str, Any]:
     group = grp.getgrgid(os.getgid()).gr_name
     module_args = {"path": str(file), "group": group, "_ansible_check_mode": check}
     result = subprocess.run(
-        [sys.executable, ROOT / "plugins/modules/web_password.py"],
+        [sys.executable, "-P", ROOT / "plugins/modules/web_password.py"],
         input=json.dumps({"ANSIBLE_MODULE_ARGS": module_args}),
         capture_output=True, text=True, check=True,
     )  # fmt: skip

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from xml.etree import ElementTree
 
 import pytest
@@ -19,6 +20,9 @@ from tests.support.waiting import until
 INVENTORY = FOLDER / "mycloud"
 PACKAGE_SERVER = "packages.scenario.example.org"
 IMAGE = "/var/tmp/guest.qcow2"
+#: What a run on the unchanged site may cost. Raise a limit only for a task that every site needs.
+MAX_MODULES = 200
+MAX_RESULTS = {"control1": 400, "node1": 220, "cache1": 160}
 
 
 def edit_inventory() -> None:
@@ -124,9 +128,25 @@ def test_a_vm_starts_and_accepts_the_ssh_key() -> None:
     oneadmin(f"onevm terminate --hard {vm_id}")
 
 
-def test_a_second_run_with_all_stages_changes_nothing(workstation: Workstation) -> None:
-    all_stages = "b2ct.cloud.site --skip-tags network,monitoring"
-    output = workstation.run(plain.DEPLOY.replace("mycloud/cloud.yml", all_stages))
-    changed_tasks = [task for task in output.split("TASK ") if "\nchanged: " in task]
+@pytest.fixture(scope="module")
+def second_run(workstation: Workstation) -> str:
+    """Return the output of a run with all stages, in which Ansible names each module."""
+    all_stages = "b2ct.cloud.site --skip-tags network,monitoring -vvv"
+    return workstation.run(plain.DEPLOY.replace("mycloud/cloud.yml", all_stages))
+
+
+def test_a_second_run_with_all_stages_changes_nothing(second_run: str) -> None:
+    changed_tasks = [task for task in second_run.split("TASK ") if "\nchanged: " in task]
     assert changed_tasks == []
-    assert output.count("changed=0") == 3
+    assert second_run.count("changed=0") == 3
+
+
+def test_a_second_run_stays_within_its_modules_and_results(second_run: str) -> None:
+    """Modules cost the hosts' time, and results the controller's."""
+    modules = Counter(re.findall(r"(?m)^Using module file .*/(\w+)\.py$", second_run))
+    recap = re.findall(r"(?m)^(\w+) +: ok=(\d+) .* skipped=(\d+)", second_run)
+    results = {host: int(ok) + int(skipped) for host, ok, skipped in recap}
+    print(modules.total(), modules, results)
+    assert 0 < modules.total() <= MAX_MODULES
+    assert {host: min(count, MAX_RESULTS[host]) for host, count in results.items()} == results
+    assert results.keys() == MAX_RESULTS.keys()
