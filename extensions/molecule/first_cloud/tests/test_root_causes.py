@@ -75,7 +75,8 @@ def repaired_afterwards(node: str, repair: str = "true") -> Iterator[None]:
         yield
     finally:
         run_on(node, repair)
-        stopped = set(active_before) - set(running_units(node))
+        # opennebula-hem starts only after opennebula, which has the shorter name.
+        stopped = sorted(set(active_before) - set(running_units(node)), key=len)
         for kind in ("socket", "service", "timer"):
             names = [name for name in stopped if name.endswith(f".{kind}") and "@" not in name]
             if names:
