@@ -50,6 +50,13 @@ def edit_inventory() -> None:
     file.write_text(yaml.safe_dump(variables))
 
 
+def keep_only_the_package_servers_name() -> None:
+    """Remove the other names of the scenario from /etc/hosts, which base would refuse to drop."""
+    for node in ("control1", "node1"):
+        before_block = run_on(node, "cat /etc/hosts").partition("# BEGIN scenario")[0]
+        run_on(node, "cat >/etc/hosts", stdin=f"{before_block}10.89.0.5 {PACKAGE_SERVER}\n")
+
+
 def provide_image() -> None:
     """Put a VM image on control1: a bootable guest for the real OpenNebula, else a dummy file."""
     if which.is_real():
@@ -73,6 +80,7 @@ def test_the_inventory_deploys_without_missing_groups(workstation: Workstation) 
     """Ansible warns "Could not match" if a play names a group that the inventory lacks."""
     edit_inventory()
     if not (FOLDER / "vault-password").exists():
+        keep_only_the_package_servers_name()
         provide_image()
         workstation.run(plain.PASSWORD)
     assert "Could not match" not in workstation.run(plain.DEPLOY)
