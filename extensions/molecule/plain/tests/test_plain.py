@@ -21,8 +21,8 @@ INVENTORY = FOLDER / "mycloud"
 PACKAGE_SERVER = "packages.scenario.example.org"
 IMAGE = "/var/tmp/guest.qcow2"
 #: What a run on the unchanged site may cost. Raise a limit only for a task that every site needs.
-MAX_MODULES = 200
-MAX_RESULTS = {"control1": 400, "node1": 220, "cache1": 160}
+MAX_MODULES = 145
+MAX_RESULTS = {"control1": 310, "node1": 180, "cache1": 110}
 
 
 def edit_inventory() -> None:
@@ -154,7 +154,6 @@ def test_a_second_run_stays_within_its_modules_and_results(second_run: str) -> N
     modules = Counter(re.findall(r"(?m)^Using module file .*/(\w+)\.py$", second_run))
     recap = re.findall(r"(?m)^(\w+) +: ok=(\d+) .* skipped=(\d+)", second_run)
     results = {host: int(ok) + int(skipped) for host, ok, skipped in recap}
-    print(modules.total(), modules, results)
-    assert 0 < modules.total() <= MAX_MODULES
-    assert {host: min(count, MAX_RESULTS[host]) for host, count in results.items()} == results
-    assert results.keys() == MAX_RESULTS.keys()
+    assert 0 < modules.total() <= MAX_MODULES, modules
+    for host, limit in MAX_RESULTS.items():
+        assert results[host] <= limit, host
