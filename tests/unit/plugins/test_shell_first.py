@@ -221,18 +221,15 @@ def test_copy_does_not_read_a_large_source_into_memory(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(("file", "found"), [("other", False), ("unit-1", True), ("last", True)])
 def test_traces_are_those_that_the_role_declares(tmp_path, file, found):
-    role = tmp_path / "roles/thing"
-    for folder in ("meta", "tasks"):
-        (role / folder).mkdir(parents=True)
     feature = {"traces": [f"{tmp_path}/unit-*", f"{tmp_path}/last"]}
-    (role / "meta/b2ct.yml").write_text(json.dumps({"feature": feature}))
-    (role / "tasks/main.yml").write_text("- {b2ct.cloud.traces: , register: search}\n")
+    (tmp_path / "meta").mkdir()
+    (tmp_path / "meta/b2ct.yml").write_text(json.dumps({"feature": feature}))
     (tmp_path / file).touch()
-    tasks = {"role": {"include_role": {"name": "thing"}}, "shown": {"debug": {"var": "search"}}}
+    task = {"b2ct.cloud.traces": {}, "vars": {"role_path": str(tmp_path)}}
 
-    results, ran_module = run_tasks(tmp_path, tasks)
+    results, ran_module = run_tasks(tmp_path, {"search": task})
 
-    assert (results["shown"]["search"]["found"], ran_module) == (found, set())
+    assert (results["search"]["found"], ran_module) == (found, set())
 
 
 def test_roles_write_files_with_owner_and_mode_and_ask_the_shell_first():
