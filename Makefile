@@ -56,7 +56,7 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/roles/test_galera_guard
 	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 
 # The HA pair's tests that are in `make lab-quick-test`.
-QUICK_PAIR := ha_stage_creates_a_healthy_pair_that_serves_the_vip power_loss_of_active_node_fails_over_without_data_loss verify_passes_the_ha_checks
+QUICK_PAIR := ha_stage_creates_a_healthy_pair_that_serves_the_vip a_slow_script_sends_its_message_in_one_piece power_loss_of_active_node_fails_over_without_data_loss verify_passes_the_ha_checks
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud

@@ -16,3 +16,11 @@
   b2ct.cloud.stat:
     path: "{{ __pair_heartbeat_program }}"
   register: __pair_heartbeat_installed
+
+# Heartbeat drops a message that its timer interrupts between two writes, and may then start the services on no node.
+- name: Make Heartbeat's scripts send each message in one write
+  ansible.builtin.replace:
+    path: /etc/ha.d/shellfuncs
+    regexp: \| cat - >> \$HA_FIFO$
+    replace: "| dd bs=64K iflag=fullblock status=none >> $HA_FIFO"
+  when: __pair_heartbeat_installed.stat.exists
