@@ -78,10 +78,9 @@ def test_ha_stage_creates_a_healthy_pair_that_serves_the_vip(pair: LabPair) -> N
     assert pair.answer() == "one"
 
 
+@pytest.mark.parametrize("pair", [pytest.param("ha2", id="heartbeat")], indirect=True)
 def test_a_slow_script_sends_its_message_in_one_piece(pair: LabPair) -> None:
     """Heartbeat's reader gives up on a half-written message within a second."""
-    if pair.nodes.pair.engine is not HaEngine.HEARTBEAT:
-        pytest.skip("Pacemaker has no such scripts")
     script = (
         ". /etc/ha.d/shellfuncs; HA_FIFO=$(mktemp);"
         " { echo t=first; sleep 2; echo written=$(wc -c <$HA_FIFO); } | ha_clustermsg;"
