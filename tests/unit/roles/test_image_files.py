@@ -96,7 +96,7 @@ def test_image_file_is_imported_only_once(
     entry = image_entry(image_file, attributes={"DEV_PREFIX": "vd"}, mode="644")
     exit_code, output = run_role(cloud, tmp_path, entry, "--check")
     assert (exit_code, cloud.oned.changes()) == (0, []), output
-    assert "changed=1 " in output
+    assert "changed=2 " in output  # the image, and the default quota of a new cloud
 
     exit_code, output = run_role(cloud, tmp_path, entry)
     assert exit_code == 0, output
