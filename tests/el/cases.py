@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -14,6 +15,7 @@ from b2ct.media.own_kickstart import make_kickstart_medium
 from b2ct.media.request import KickstartRequest, MediumRequest
 from b2ct.model import Site
 from b2ct.render import Hashes
+from b2ct.render.el.facts import FACTS
 from b2ct.render.el.static import render_static
 from b2ct.text.console import ProgressPrinter
 from iso_builder.keyinspect import inspect_key
@@ -21,6 +23,7 @@ from iso_builder.oemdrv import build_oemdrv
 from iso_builder.programs import run_program
 from tests.boot.qemu import Drive, Firmware, QemuVm, VmError, VmSpec
 from tests.el import medium
+from tests.el.installed import expect_equal
 from tests.el.site import NAME_SERVER
 from tests.el.vms import (
     FIRMWARE,
@@ -48,6 +51,7 @@ INSTALLER_ANSWERS = (
 )
 #: The account that receives the SSH key from cloud-init, by distribution.
 _CLOUD_USERS = {"almalinux": "almalinux", "rocky": "rocky", "centos": "cloud-user"}
+_OWN_KICKSTART = Path(__file__).with_name("own.ks")
 
 
 @dataclass(frozen=True)
@@ -178,6 +182,33 @@ def install_own_kickstart(context: InstallContext, servers: list[ServerVm]) -> l
     return servers
 
 
+def start_own_kickstart(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
+    """Boot own.ks from the key of ``b2ct usb image --kickstart``, until the disk is partitioned.
+
+    What follows is the admin's business, so no installed server is returned.
+    """
+    (server,) = servers
+    release = server.node.release
+    (_, tree), *_ = FACTS[release.major].trees
+    tree_url = f"{context.site.install.address(release)}/{tree}"
+    file = context.folder / _OWN_KICKSTART.name
+    file.write_text(_OWN_KICKSTART.read_text().replace("@TREE@", tree_url))
+    usb_key = context.folder / "own.img"
+    request = KickstartRequest(file, "usb", str(context.base.path))
+    with ProgressPrinter() as progress:
+        make_kickstart_medium(request, usb_key, progress)
+    with QemuVm(server.spec(usb_key), server.folder) as vm:
+        wait_for_installer(vm, "Install with own.ks")
+        vm.send("\r")
+        wait_for_installer(vm, "Downloading packages")
+    list_sizes = ["partx", "--noheadings", "--output", "SECTORS", str(server.disk)]
+    sectors = subprocess.check_output(list_sizes, text=True).split()
+    sizes_mib = sorted(int(count) // 2048 for count in sectors)
+    expect_equal("partition sizes in MiB", sizes_mib, [777, 7777])
+    click.echo(f"{server.node.name}: Anaconda has partitioned the disk as own.ks says")
+    return []
+
+
 def install_worker(context: InstallContext, servers: list[ServerVm]) -> list[ServerVm]:
     """Install the worker image in a VM with a context CD like the one OpenNebula provides."""
     (server,) = servers
@@ -252,5 +283,6 @@ CASES = {
         install_static_kickstart, {"node1": "bios"}, disks={"node1": _NAMED_DISK}
     ),
     "own": InstallCase(install_own_kickstart, {"node1": "bios"}, disks={"node1": _NAMED_DISK}),
+    "own-usb": InstallCase(start_own_kickstart, {"node1": "bios"}, deployable=False),
     "worker": InstallCase(install_worker, {"node1": "bios"}, deployable=False),
 }
