@@ -35,8 +35,8 @@ def list_options(command: Command) -> Command:
         multiple=True,
         metavar="HEADER=MEANING",
         help="Map a list column, by header or number, to node, serial, model, hardware, address,"
-        " netmask, gateway, role, board (BMC), card (NIC), mac, ignore, or a NIC name. Also maps"
-        " your word for a role to a role or ignore. Repeatable.",
+        " netmask, gateway, dns, vlan, role, board (BMC), card (NIC), mac, ignore, or a NIC name."
+        " Also maps your word for a role to a role or ignore. Repeatable.",
     )
     sheet_option = click.option(
         "--sheet", metavar="NAME", help="Worksheet to read, if several list servers."

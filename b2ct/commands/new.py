@@ -219,7 +219,9 @@ def _disks_by_kind(values: Sequence[str], servers: Sequence[Server]) -> dict[str
     for value in values:
         kind, _, disk = value.partition("=")
         if slug(kind) not in kinds:
-            hint = f"it has: {', '.join(kinds.values())}" if kinds else "use --disk"
+            hint = "use --disk, or name the column of models: --column 'HEADER=model'"
+            if kinds:
+                hint = f"it has: {', '.join(kinds.values())}"
             raise B2ctError(f"--disk-of: the list has no model or hardware {kind!r}", hint)
         try:
             disks[kinds[slug(kind)]] = check_system_disk(disk)

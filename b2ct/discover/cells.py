@@ -11,6 +11,7 @@ from typing import Final
 from b2ct.model import Role
 from b2ct.model.types import HostName, Mac
 from b2ct.new.field import fits_type
+from b2ct.new.nics import MAX_VLAN_ID
 from b2ct.shared.node.user_text import printable
 
 #: Placeholder for a formula whose result is not stored in the workbook.
@@ -190,6 +191,14 @@ def read_prefix_length(cell: str) -> int:
         return IPv4Network(f"0.0.0.0/{cell.rpartition('/')[2]}").prefixlen
     except ValueError:
         raise ValueError(f"{cell!r} is not a netmask; write it like 255.255.255.0 or 24") from None
+
+
+def read_vlan(cell: str) -> int:
+    """Return the tag in ``408`` or ``VLAN 408``."""
+    match = re.fullmatch(r"(?:vlan ?)?([0-9]{1,4})", cell, re.IGNORECASE)
+    if not match or not 1 <= int(match[1]) <= MAX_VLAN_ID:
+        raise ValueError(f"{cell!r} is not a VLAN tag; write one from 1 to {MAX_VLAN_ID}")
+    return int(match[1])
 
 
 def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:

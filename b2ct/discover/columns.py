@@ -12,6 +12,7 @@ from b2ct.discover.headers import (
     HEADER_PATTERNS,
     MAC_WORDS,
     PER_NIC_HEADERS,
+    SECRET_WORD,
     Column,
     ColumnUse,
     NameResolver,
@@ -289,11 +290,13 @@ def _has_host_names(column: Column, resolver: NameResolver) -> bool:
 def _classify_address_column(column: Column, resolver: NameResolver) -> Column:
     """Return a column as the node's or the BMC's address, if its header says so.
 
-    The header's words other than "IP" and "address" decide. A column such as "gateway IP" or "iDRAC
-    password" is returned unchanged, and so stays ignored. Of two BMC columns, one with IP addresses
-    is preferred (lower ``rank``).
+    The header's words other than "IP" and "address" decide. A column such as "gateway IP" stays
+    ignored, and one of secrets gets a reason, so that no question shows its cells. Of two BMC
+    columns, one with IP addresses is preferred (lower ``rank``).
     """
     header_words = split_words(column.header)
+    if any(map(SECRET_WORD.fullmatch, header_words)):
+        return replace(column, why="a secret")
     words = qualifiers(column.header)
     values = column.values
     has_addresses = cells.any_parses(cells.read_addresses, values)
@@ -378,7 +381,7 @@ def _drop_duplicate_uses(
     """Return the columns with only one for each use, and the others marked as ignored.
 
     The column with the clearest header (lowest ``rank``) wins. A tie between columns with different
-    values is asked about, or refused. Several address columns are allowed.
+    values is asked about, or refused. Several columns of addresses are allowed.
     """
 
     def rank(column: Column) -> tuple[bool, int]:
@@ -387,9 +390,8 @@ def _drop_duplicate_uses(
         return is_unfit and column.rank >= 0, column.rank
 
     best_by_use: dict[tuple[ColumnUse, str], Column] = {}
-    single_columns = [
-        column for column in columns if column.use not in (ColumnUse.IGNORE, ColumnUse.ADDRESS)
-    ]
+    repeatable_uses = (ColumnUse.IGNORE, ColumnUse.ADDRESS, ColumnUse.DNS)
+    single_columns = [column for column in columns if column.use not in repeatable_uses]
     for column in sorted(single_columns, key=rank):
         best = best_by_use.setdefault((column.use, column.nic), column)
         # BMC columns may tie: the addresses of both are reserved, and one is enough for a comment.

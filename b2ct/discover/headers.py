@@ -26,6 +26,8 @@ class ColumnUse(StrEnum):
     ADDRESS = "address"
     NETMASK = "netmask"
     GATEWAY = "gateway"
+    DNS = "dns"
+    VLAN = "vlan"
     ROLE = "role"
     BMC = "board"
     MAC = "mac"
@@ -84,7 +86,8 @@ HEADER_PATTERNS: Final = {
         r"chassis(serial(number|num|no|nr)?|sn)",
     ),
     ColumnUse.MODEL: (
-        r"(system|server|device)?model(name|lo|l|e|o)?",
+        r"(system|server|device|hardware|hw|(make|brand|vendor|manufacturer|hersteller)(and)?)?"
+        r"model(name|number|no|nr|lo|l|e|o)?",
         r"product(name)?|devicetype|serverhardwaretype|machinetype(model)?|mtm",
     ),
     ColumnUse.HARDWARE: (r"(hardware|hw)(profile|type|kind|class)?", r"(?!)"),
@@ -94,6 +97,16 @@ HEADER_PATTERNS: Final = {
         r"|funzione|funktion|fonction",  # codespell:ignore
     ),
 }
+#: Delivery lists name a server's model under these headers, which other lists use for remarks.
+ARTICLE_HEADER: Final = re.compile(
+    r"(item|product)?description|(part|item|article|artikel)(number|nummer|no|nr)?|sku|pn"
+    r"|bezeichnung|beschreibung|descrizione|designation"
+)
+DNS_HEADER: Final = re.compile(
+    r"(primary|secondary|preferred|alternate)?(dns(servers?)?|nameservers?|resolvers?)(ip)?\d?"
+)
+VLAN_HEADER: Final = re.compile(r"vlan(id|tag|number|no|nr)?|vid")
+SECRET_WORD: Final = re.compile(r"\w*(passw(or[dt]|d)|kennwort)s?|pass|passe|pwd?|secret|token|key")
 #: These headers count only in a list with one row per NIC.
 PER_NIC_HEADERS: Final = {
     ColumnUse.NIC: r"(network)?(interface|card|nic|adapter|port|if|iface)(name)?|name|fqdd",

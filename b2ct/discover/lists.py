@@ -71,6 +71,7 @@ class _ServerDraft:
     macs: dict[str, str] = field(default_factory=dict)
     addresses: list[IPv4Address | IPv6Address] = field(default_factory=list)
     subnets: list[IPv4Network | IPv6Network] = field(default_factory=list)
+    name_servers: list[IPv4Address | IPv6Address] = field(default_factory=list)
     nic_labels: dict[str, str] = field(default_factory=dict)
 
 
@@ -100,6 +101,13 @@ def read_list(
     if reader.problems:
         raise ProblemsError(reader.problems)
     return ServerList(reader.sheet.name, servers, reader.columns, reader.left_out, (*reader.bmcs,))
+
+
+def _suggests_server(cell: str, column: Column) -> bool:
+    """Return whether a cell makes its row a server; a delivery list also has cables and rails."""
+    if column.use is ColumnUse.MODEL:
+        return column.values.count(cell) > 1
+    return not cells.is_empty(cell)
 
 
 class _ListReader:
@@ -144,6 +152,7 @@ class _ListReader:
                 empty_cards=tuple(nic for nic, mac in draft.macs.items() if not mac),
                 nic_labels=draft.nic_labels,
                 subnets=tuple(dict.fromkeys(draft.subnets)),
+                name_servers=tuple(draft.name_servers),
             )
             self._check_identity(listed_server)
             self._check_unique(draft.line, "node", listed_server.node)
@@ -254,7 +263,7 @@ class _ListReader:
         elif re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):
             self.left_out[row.line] = "a comment"
         elif not any(map(cells.may_be_mac, filled_cells)) and (
-            all(cells.is_empty(row[column.index]) for column in used_columns)
+            not any(_suggests_server(row[column.index], column) for column in used_columns)
             or _TOTALS_LABEL.match(filled_cells[0])
             or not re.search(r"\w", "".join(filled_cells))
             or (len(filled_cells) == 1 and " " in filled_cells[0])
@@ -284,6 +293,7 @@ class _ListReader:
             ColumnUse.MODEL: ("model", str),
             ColumnUse.HARDWARE: ("hardware", cells.read_text),
             ColumnUse.GATEWAY: ("gateway", cells.read_address),
+            ColumnUse.VLAN: ("vlan", cells.read_vlan),
             ColumnUse.BMC: ("board", str),
             ColumnUse.ROLE: ("roles", self._read_roles),
         }
@@ -293,6 +303,8 @@ class _ListReader:
                 if value and server.facts.setdefault(key, value) != value:
                     message = f"{column.label}: an earlier line of this server has another value"
                     self._add_problem(row.line, message, "correct one of them")
+        for column in self._columns_for(ColumnUse.DNS):
+            server.name_servers += self._parse_cell(row, column, cells.read_addresses) or ()
         if domain := cells.read_domain(self._cell(row, ColumnUse.NODE)):
             server.facts["domain"] = domain
 

@@ -10,8 +10,11 @@ from typing import Final
 from b2ct.discover import cells
 from b2ct.discover.bmc import addresses_in
 from b2ct.discover.headers import (
+    ARTICLE_HEADER,
+    DNS_HEADER,
     GATEWAY_WORDS,
     NETMASK_WORDS,
+    VLAN_HEADER,
     Column,
     ColumnUse,
     NameResolver,
@@ -36,6 +39,7 @@ _DESCRIPTIONS: Final = {
     ColumnUse.MODEL: "the server's model",
     ColumnUse.ADDRESS: "the server's own address",
     ColumnUse.BMC: "the address of its BMC",
+    ColumnUse.VLAN: "a VLAN that the switch sends tagged (a trunk port)",
     ColumnUse.MAC: "the MAC address of one of its NICs",
     ColumnUse.IGNORE: "something else, to leave out",
 }
@@ -67,7 +71,17 @@ def settle_columns(
             problems.append(Problem(sheet.name, header.line, message, hint))
     if problems:
         raise ProblemsError(problems)
-    return settled if resolver.site else _with_network_columns(settled)
+    if resolver.site:
+        return settled
+    return [_with_dns_use(column) for column in _with_network_columns(settled)]
+
+
+def _with_dns_use(column: Column) -> Column:
+    is_unknown = column.use is ColumnUse.IGNORE and column.rank >= 0
+    has_addresses = cells.any_parses(cells.read_addresses, column.values)
+    if is_unknown and has_addresses and DNS_HEADER.fullmatch(header_key(column.header)):
+        return _with_use(column, ColumnUse.DNS)
+    return column
 
 
 def _with_use(column: Column, use: ColumnUse) -> Column:
@@ -100,17 +114,24 @@ def _with_vendor_use(column: Column, columns: Sequence[Column]) -> Column:
 def _missing_uses(
     column: Column, columns: Sequence[Column], resolver: NameResolver
 ) -> list[ColumnUse]:
-    """Return which of a new site's missing columns, names and roles, an unknown one can be."""
+    """Return which of the columns that a new site's list lacks an unknown one can be."""
     if resolver.site or column.use is not ColumnUse.IGNORE or column.rank < 0 or column.why:
         return []
-    if _CONSOLE_HEADER.fullmatch(header_key(column.header)):
+    key = header_key(column.header)
+    if _CONSOLE_HEADER.fullmatch(key):
         return []
     names = {value for value in column.values if _may_be_host_name(value)}
+    has_groups = 1 < len(set(column.values)) < len(column.values)
     fits = {
         ColumnUse.NODE: bool(names) and len(names) == len(column.values),
         ColumnUse.ROLE: any(map(cells.is_roles, column.values)),
+        ColumnUse.MODEL: ARTICLE_HEADER.fullmatch(key) and has_groups,
+        ColumnUse.VLAN: VLAN_HEADER.fullmatch(key)
+        and cells.any_parses(cells.read_vlan, column.values),
     }
     present_uses = {other.use for other in columns}
+    if ColumnUse.HARDWARE in present_uses:
+        present_uses.add(ColumnUse.MODEL)
     return [use for use, is_fit in fits.items() if is_fit and use not in present_uses]
 
 
@@ -168,6 +189,7 @@ def _may_hold_node_addresses(column: Column, resolver: NameResolver) -> bool:
     return (
         not is_one_for_all
         and words.isdisjoint(_SHARED_WORDS)
+        and not DNS_HEADER.fullmatch(header_key(column.header))
         and resolver.may_be_of_nodes(column.values)
     )
 
@@ -184,7 +206,6 @@ def _names_other_bmcs(other: Column, column: Column) -> bool:
 
 def _with_network_columns(columns: list[Column]) -> list[Column]:
     """Return the columns, with the netmask and the gateway of the first column of addresses."""
-
     first = next((column for column in columns if column.use is ColumnUse.ADDRESS), None)
     if first is None:
         return columns

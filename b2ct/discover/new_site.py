@@ -71,7 +71,7 @@ def _roles(
         count = control_count or (_PAIR if sum(is_named) == _PAIR else 1)
         order = sorted(range(len(listed)), key=lambda i: (not is_named[i], bool(roles[i])))
         if choose and count == 1 < len(listed) and sum(is_named) != 1:
-            labels = [server.node or server.serial or f"line {server.line}" for server in listed]
+            labels = [_label(server) for server in listed]
             order = [choose("Which server is the front-end (control node)?", labels, order[0])]
         for index in order[:count]:
             roles[index].add(Role.CONTROL)
@@ -79,6 +79,11 @@ def _roles(
     if not any(Role.HYPERVISOR in own for own in roles):
         roles = [own | {Role.HYPERVISOR} if Role.CONTROL in own else own for own in roles]
     return [tuple(role for role in Role if role in own) for own in roles]
+
+
+def _label(server: ListedServer) -> str:
+    name = server.node or server.serial or f"line {server.line}"
+    return f"{name} ({server.model})" if server.model else name
 
 
 def _is_named_as_control(server: ListedServer) -> bool:
@@ -152,6 +157,8 @@ def _server(listed: ListedServer, name: str, roles: tuple[Role, ...]) -> Server:
         ipv6_addresses=tuple(str(address) for address in listed.addresses if address.version == 6),
         subnet=next(subnets, None),
         gateway=listed.gateway if isinstance(listed.gateway, IPv4Address) else None,
+        name_servers=tuple(str(address) for address in listed.name_servers if address.version == 4),
+        vlan=listed.vlan,
         serial=listed.usable_serial,
         macs=macs,
         nic=next((nic for nic, mac in macs.items() if service_mac in (None, mac)), ""),

@@ -111,8 +111,8 @@ class ListedServer(ServerRecord):
 
     ``empty_cards`` names the NICs whose MAC address cell is empty, and ``nic_labels`` says what the
     list calls each NIC. ``hardware`` is its kind of hardware, in the admin's words. ``domain``,
-    ``subnets`` and ``gateway`` serve to write a new site, as does ``address_nic``, the NIC in
-    whose row its first address is.
+    ``subnets``, ``gateway``, ``name_servers`` and ``vlan`` serve to write a new site, as does
+    ``address_nic``, the NIC in whose row its first address is.
     """
 
     cards: tuple[RecordedNic, ...] = ()
@@ -127,6 +127,8 @@ class ListedServer(ServerRecord):
     domain: str = Field("", exclude=True)
     subnets: tuple[IPv4Network | IPv6Network, ...] = Field((), exclude=True)
     gateway: IPv4Address | IPv6Address | None = Field(None, exclude=True)
+    name_servers: tuple[IPv4Address | IPv6Address, ...] = Field((), exclude=True)
+    vlan: int | None = Field(None, exclude=True)
 
     def problem(self, message: str, hint: str) -> Problem:
         """Return a problem that points to this server's line in the list."""

@@ -13,7 +13,9 @@ from b2ct.model.types import DeviceName
 from b2ct.new.field import Condition, Field, answer_values, fits_type, list_of
 
 _BOND_NAME: Final = "bond0"
-_MAX_VLAN_ID: Final = 4094
+#: The key of the answers that has the VLAN tag from the list of servers.
+LISTED_VLAN: Final = "listed_vlan"
+MAX_VLAN_ID: Final = 4094
 #: The bonding modes by name and by the kernel's number. balance-alb is left out: it fails under the
 #: hypervisors' bridge.
 _BOND_MODES: Final = {
@@ -45,7 +47,8 @@ def uplink(answers: Mapping[str, str]) -> Uplink:
     The answer ``card`` is a NIC, a bond's name, or several NICs separated by spaces, which become
     bond0. A VLAN tag may follow after a dot.
     """
-    names, _, vlan_tag = answers["card"].partition(".")
+    names, _, answered_tag = answers["card"].partition(".")
+    vlan_tag = answered_tag or answers.get(LISTED_VLAN)
     return Uplink(
         device=_BOND_NAME if " " in names else names,
         nics=answer_values(answers, "bond_members") or tuple(names.split()),
@@ -68,6 +71,14 @@ def taken_nic_problem(answers: Mapping[str, str], key: str) -> str:
     return f"{taken[0]} is on the service network; write another NIC" if taken else ""
 
 
+def _vlan_problem(answers: Mapping[str, str]) -> str:
+    """Return a message if the NIC answer has another tag than the list, else ""."""
+    listed_tag = answers.get(LISTED_VLAN)
+    if listed_tag and uplink(answers).vlan != int(listed_tag):
+        return f"the list has the VLAN {listed_tag}; leave the tag out"
+    return ""
+
+
 def _check_nics(text: str) -> str:
     """Validate a list of NIC names, separated by commas, spaces or plus signs."""
     return list_of(check_nic)(text.replace("+", ","))
@@ -84,8 +95,8 @@ def _check_device(text: str) -> str:
     device = fits_type(DeviceName)(name) if is_bond else _check_nics(name)
     if not tagged:
         return device
-    if not 1 <= int(tagged[2]) <= _MAX_VLAN_ID:
-        raise ValueError(f"{tagged[2]} is not a VLAN tag; write one from 1 to {_MAX_VLAN_ID}")
+    if not 1 <= int(tagged[2]) <= MAX_VLAN_ID:
+        raise ValueError(f"{tagged[2]} is not a VLAN tag; write one from 1 to {MAX_VLAN_ID}")
     return f"{device}.{int(tagged[2])}"
 
 
@@ -116,6 +127,7 @@ NIC_FIELDS: Final = (
         " Default: eno1.",
         _check_device,
         lambda workstation, answers: "eno1",
+        _vlan_problem,
         preface=("For a bond, answer eno1,eno2 or bond0. For a tagged VLAN, answer eno1.100.",),
     ),
     Field(

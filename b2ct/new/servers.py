@@ -11,7 +11,7 @@ from b2ct.errors import Problem, ProblemsError
 from b2ct.model import Role
 from b2ct.new.addresses import LISTED_ADDRESSES, LISTED_BMCS, usual_subnet
 from b2ct.new.field import NO, YES
-from b2ct.new.nics import Uplink
+from b2ct.new.nics import LISTED_VLAN, Uplink
 
 #: The key of the answers that marks a site of one server, which no list describes.
 UNLISTED_SERVER: Final = "unlisted_server"
@@ -52,6 +52,8 @@ class Server:
     ipv6_addresses: tuple[str, ...] = ()
     subnet: IPv4Network | None = None
     gateway: IPv4Address | None = None
+    name_servers: tuple[str, ...] = ()
+    vlan: int | None = None
     serial: str = ""
     macs: Mapping[str, str] = field(default_factory=dict)
     nic: str = ""
@@ -102,6 +104,7 @@ def preset_for(servers: Sequence[Server]) -> Preset:
         "gateway": _shared("gateway", servers, lambda server: server.gateway),
         "boards": _all_bmcs(controls) if len(controls) > 1 else "",
         "hypervisor_boards": _all_bmcs(hypervisors),
+        LISTED_VLAN: _shared("VLAN", servers, lambda server: not server.system and server.vlan),
         LISTED_ADDRESSES: " ".join(str(ip) for server in servers for ip in server.addresses),
         LISTED_BMCS: " ".join(server.bmc for server in servers if server.bmc),
     }
@@ -114,6 +117,8 @@ def preset_for(servers: Sequence[Server]) -> Preset:
         "boards": "",
         "hypervisor_boards": "",
     }
+    if name_servers := [address for server in servers for address in server.name_servers]:
+        suggested["dns"] = ", ".join(dict.fromkeys(name_servers))
     unasked = _RARELY_CHANGED
     if all(server.macs for server in servers):
         unasked |= {"card"}

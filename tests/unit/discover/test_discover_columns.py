@@ -56,7 +56,8 @@ def test_list_gives_all_that_a_new_site_needs(read: Read) -> None:
         assert str(server.gateway) == "192.0.2.1"
     report = " ".join(" ".join(describe_columns(server_list)).split())
     assert "Subnet mask netmask Default gateway gateway" in report
-    assert report.endswith("ens1f0 MAC address of ens1f0 columns left out: DNS")
+    assert report.endswith("ens1f0 MAC address of ens1f0")
+    assert " DNS dns " in report
 
 
 def test_netmask_and_gateway_of_the_bmcs_are_not_those_of_the_nodes(read: Read) -> None:

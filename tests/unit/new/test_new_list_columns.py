@@ -1,0 +1,125 @@
+"""``b2ct new --servers`` uses, or asks about, each column that changes what a server needs."""
+
+from __future__ import annotations
+
+import pytest
+
+from b2ct.load import load_site
+from tests.support.sites.new_command import blank_workstation
+from tests.unit.new.test_new_from_list import FOLDER, MAC, checked_site, run_with_list, terminal
+
+__all__ = ["blank_workstation", "terminal"]  # for pytest
+
+pytestmark = pytest.mark.integration
+
+DELIVERY = f"""\
+S/N,Description,MAC
+CZJ4120A1B,DL360,{MAC}1
+S901234X41,SYS-221H,{MAC}2
+S901234X42,SYS-221H,{MAC}3
+n/a,25G DAC cable,
+"""
+
+
+def three_servers(headers, *cells):
+    rows = [f"host{n},192.0.2.3{n},{MAC}{n},{cell}" for n, cell in enumerate(cells, 1)]
+    return "\n".join([f"name,IP,MAC,{headers}", *rows, ""])
+
+
+@pytest.mark.parametrize(
+    "header", ["Make/Model", "Vendor and model", "Hersteller/Modell", "Model No.", "HW model"]
+)
+def test_each_model_gets_a_profile(header):
+    site = checked_site(three_servers(header, "Dell R450", "Dell R650", "Dell R650"))
+    assert list(site.hardware) == ["dell_r450", "dell_r650"]
+
+
+@pytest.mark.parametrize("header", ["CPU model", "Switch model"])
+def test_the_model_of_something_else_is_left_out(header):
+    assert list(checked_site(three_servers(header, "A1", "B2", "B2")).hardware) == ["server"]
+
+
+@pytest.mark.parametrize("header", ["Description", "Part No", "SKU", "Artikel"])
+def test_a_column_that_may_tell_the_models_apart_needs_an_answer(header):
+    result = run_with_list(three_servers(header, "DL360", "SYS-221H", "SYS-221H"))
+    assert result.exit_code == 2
+    assert f"--column '{header}=model' or --column '{header}=ignore'" in result.stderr
+
+
+def test_a_description_of_each_server_is_left_out():
+    site = checked_site(three_servers("Description", "the old one", "for Ada", "spare"))
+    assert list(site.hardware) == ["server"]
+
+
+def test_a_delivered_cable_is_no_server():
+    result = run_with_list(DELIVERY, "--column Description=model --subnet 192.0.2.0/24")
+    assert "lines left out: 5 (no server)" in result.stdout, result.output
+    assert list(load_site(FOLDER).hardware) == ["dl360", "sys_221h"]
+
+
+def test_a_delivered_server_without_its_numbers_is_refused():
+    result = run_with_list(DELIVERY + "n/a,SYS-221H,\n", "--column Description=model")
+    assert "servers.csv:6: no MAC address, and no usable serial number" in result.stderr
+
+
+def test_the_question_for_the_front_end_shows_the_models(terminal):
+    result = run_with_list(DELIVERY, "--column Description=model", answers="")
+    assert "1) CZJ4120A1B (DL360)" in result.stdout
+
+
+def test_a_disk_for_a_model_needs_a_column_of_models():
+    result = run_with_list(DELIVERY, "--column Description=ignore --disk-of 'DL360=ssd 480GB'")
+    assert "--column 'HEADER=model'" in result.stderr
+
+
+@pytest.mark.parametrize("header", ["BMC Password", "iLO pwd", "Kennwort", "Licence key"])
+def test_a_password_is_neither_shown_nor_taken_for_a_name(header):
+    result = run_with_list(f"S/N,IP,MAC,{header}\n7QX4KM3,192.0.2.9,{MAC}1,K7XQ2MPD\n")
+    assert result.exit_code == 0, result.output
+    assert "K7XQ2MPD" not in result.output + (FOLDER / "site.yml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("headers", "cell"),
+    [
+        ("DNS-Server", '"192.0.2.53, 198.51.100.53"'),
+        ("DNS 1,DNS 2", "192.0.2.53,198.51.100.53"),
+        ("Primary DNS,Secondary DNS", "192.0.2.53,198.51.100.53"),
+        ("Name servers", "192.0.2.53 2001:db8::53 198.51.100.53"),
+    ],
+)
+def test_the_lists_name_servers_are_the_sites(headers, cell):
+    site = checked_site(three_servers(headers, cell, cell, cell))
+    assert list(map(str, site.site.dns.servers)) == ["192.0.2.53", "198.51.100.53"]
+
+
+def test_a_vlan_may_be_tagged_or_not():
+    result = run_with_list(three_servers("VLAN ID", 408, 408, 408))
+    assert result.exit_code == 2
+    assert "--column 'VLAN ID=vlan' or --column 'VLAN ID=ignore'" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("cell", "options", "vlan"),
+    [
+        ("408", "--column VLAN=vlan", 408),
+        ("VLAN 408", "--column VLAN=vlan --card eno1.408", 408),
+        ("408", "--column VLAN=ignore", None),
+        ("untagged", "", None),
+    ],
+)
+def test_the_answer_decides_on_the_tag(cell, options, vlan):
+    site = checked_site(three_servers("VLAN", cell, cell, cell), options)
+    assert site.networks["service"].vlan == vlan
+
+
+@pytest.mark.parametrize(
+    ("last_tag", "card", "message"),
+    [
+        (409, "", "servers.csv:4: host3 has the VLAN 409, and host1 408"),
+        (408, "--card eno1.7", "--card: the list has the VLAN 408"),
+    ],
+)
+def test_two_tags_are_refused(last_tag, card, message):
+    result = run_with_list(three_servers("VLAN", 408, 408, last_tag), f"--column VLAN=vlan {card}")
+    assert (result.exit_code, message in result.stderr) == (2, True), result.output
