@@ -40,11 +40,8 @@ _PIPE_INTO = r"\|\s*(?:sudo +|chroot +\S+ +)?(?:\S*/)?"
 _CHPASSWD = r"chpasswd\b(?![^;&|#]*\s(?:-e|--encrypted)\b)"
 #: A password that the server draws for itself is not on the medium.
 _RANDOM = r"(?:openssl rand|/dev/u?random|pwgen|uuidgen)"
-_NOT_RANDOM = rf"^(?!.*{_RANDOM}(?:[^;&#]*\||.*\$).*passwd|.*<<.*{_RANDOM})"
-_SCRIPT_SECRET = re.compile(
-    rf"{_NOT_RANDOM}.*(?:{_PIPE_INTO}(?:{_CHPASSWD}|passwd\b.*--stdin)|\b{_CHPASSWD}.*<<)"
-    r"|useradd\b[^;&|]*\s-p\s+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----"
-)
+_PASSWORD_INPUT = re.compile(rf"{_PIPE_INTO}(?:{_CHPASSWD}|passwd\b.*--stdin)|\b{_CHPASSWD}.*<<")
+_SCRIPT_SECRET = re.compile(r"useradd\b[^;&|]*\s-p\s+[^$\s'\"]|-----BEGIN [A-Z ]*PRIVATE KEY-----")
 _SCRIPT_FINDING = (
     "a script holds a password or a private key in plaintext",
     "use a hash in rootpw or user, and copy private keys after the installation",
@@ -84,7 +81,7 @@ def problems(parsed: ParsedKickstart) -> Findings:
             continue
         for offset, line in enumerate(section.body, 1):
             has_keyword = "passw" in line or "useradd" in line or "PRIVATE" in line
-            if has_keyword and _SCRIPT_SECRET.search(line):
+            if has_keyword and _has_script_secret(line):
                 yield (section.number + offset, *_SCRIPT_FINDING)
 
 
@@ -103,11 +100,21 @@ def line_problem(line: str) -> tuple[str, str] | None:
     if _URL_PASSWORD.search(line):
         hint = "remove USER:PASSWORD@, and let the server admit the installer by its address"
         return "a URL holds a password in plaintext", hint
-    if _SCRIPT_SECRET.search(line):
+    if _has_script_secret(line):
         return _SCRIPT_FINDING
     if _LITERAL_SECRET.search(line):
         return "this line holds a password or a token in plaintext", _LATER
     return None
+
+
+def _has_script_secret(line: str) -> bool:
+    """Return whether a line has a key, or a command that sets a password that is not random."""
+    variables = re.findall(rf"\b(\w+)=\"?(?:\$\(|`)[^;&#]*{_RANDOM}", line)
+    random = "|".join([_RANDOM, *(rf"\$\{{?{name}\b" for name in variables)])
+    return bool(_SCRIPT_SECRET.search(line)) or any(
+        _PASSWORD_INPUT.search(command) and not re.search(random, command)
+        for command in re.split(r";|&&|\|\||\s&\s|\s#", line)
+    )
 
 
 def _words(line: str) -> list[str]:
