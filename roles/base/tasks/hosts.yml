@@ -20,9 +20,10 @@
         # Only the role's template has this line. In its own file, an entry that leaves base_hosts is meant to go.
         __base_own_line: "::1 localhost localhost.localdomain ip6-localhost ip6-loopback"
         __base_old_text: "{{ __base_old_hosts.content | default('') | b64decode }}"
-        # On Debian, 127.0.1.1 has the host's own name, or one that it once had.
-        __base_names_of_line: '(?m)^[ \t]*(?!127\.0\.1\.1\s)[^#\s]+[ \t]+([^#\n]*)'
-        __base_old_names: "{{ (__base_old_text | regex_findall(__base_names_of_line) | join(' ')).split() }}"
+        # On Debian, 127.0.1.1 begins with the host's own name, or one that it once had, long and short.
+        __base_debian_names: '(?m)(?<=^127\.0\.1\.1)[ \t]+([^#\s.]+)\S*([ \t]+\1(\.\S*)?(?!\S))*'
+        __base_names_of_line: '(?m)^[ \t]*[^#\s]+[ \t]+([^#\n]*)'
+        __base_old_names: "{{ (__base_old_text | regex_replace(__base_debian_names) | regex_findall(__base_names_of_line) | join(' ')).split() }}"
         __base_own_names: >-
           {{ [inventory_hostname, base_hostname, base_fqdn, ansible_facts['nodename'] | default('')] | select | map('split', '.') | map('first') | list }}
         __base_lost_names: >-

@@ -87,9 +87,11 @@ def test_host_entries_that_would_be_lost_are_refused(tmp_path: Path) -> None:
             "listed": "192.0.2.11 control1 # the front-end\n",
             "deployed": "\n".join([*own_lines, "192.0.2.29 removed\n"]),
             "used": DEBIAN_HOSTS.format(host="used") + "192.0.2.7 nas.example.org nas\n",
+            "alias": "127.0.1.1 debian.example.org debian debian-mirror puppet\n",
         },
     )
-    assert list(messages) == ["used"]
+    assert sorted(messages) == ["alias", "used"]
+    assert "/etc/hosts has debian-mirror, puppet, which" in messages["alias"]
     assert "/etc/hosts has nas, nas.example.org, which" in messages["used"]
 
 
