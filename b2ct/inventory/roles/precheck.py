@@ -14,7 +14,7 @@ from b2ct.derived.reach import guest_facing_interfaces
 from b2ct.derived.sources import package_access, proxy_for, repository_indexes
 from b2ct.derived.vpn import nat_gateways, tunnel_subnets
 from b2ct.derived.wiring import wirings
-from b2ct.model import HaEngine, ResolvedNode, Role, Site, VolumePurpose
+from b2ct.model import Family, HaEngine, ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as port_numbers
 from b2ct.model.nodes.requirements import requirements
 from b2ct.model.service import Secret
@@ -96,7 +96,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def _interfaces_used_by_name(site: Site, node: ResolvedNode) -> set[str | None]:
-    """Return the interface names that nftables, Heartbeat, keepalived and OpenNebula are given."""
+    """Return the interface names that nftables, OpenNebula and other services are given."""
     names: set[str | None] = {*guest_facing_interfaces(site, node)}
     uplinks = [link.interface for link in node.links if link.ipv4 is not None]
     if len(uplinks) > 1 and nat_network(site) and node.name in nat_gateways(site):
@@ -108,6 +108,8 @@ def _interfaces_used_by_name(site: Site, node: ResolvedNode) -> set[str | None]:
         names.update(interface_on(node, network) for network in networks)
     if Role.HYPERVISOR in node.roles:
         names.update(wiring.phydev for wiring in wirings(site).values())
+    if node.release.family is Family.EL:  # NetworkManager passes this name to the kernel
+        names.update(bond.options.get("primary") for bond in node.bonds.values())
     return names
 
 

@@ -35,6 +35,14 @@ SECOND_UPLINK = """
 networks: {storage: {purpose: private, ipv4: {subnet: 10.40.0.0/24}}}
 nodes: {a: {nics: [eno2], attach: {storage: {device: eno2}}, addresses: {storage: 10.40.0.1}}}
 """
+PRIMARY = """
+hardware:
+  server:
+    nics: [eno1, eno2]
+    bonds: {bond0: {members: [eno1, eno2], mode: active-backup, options: {primary: eno1}}}
+    attach: {service: {device: bond0}}
+nodes: {a: {attach: {service: {device: bond0}}}}
+"""
 
 
 def merged(old: Any, new: Any) -> Any:
@@ -45,8 +53,15 @@ def merged(old: Any, new: Any) -> Any:
 
 @pytest.mark.parametrize(
     ("addition", "nodes"),
-    [("{}", ""), (VXLAN, "bc"), (LVS, "bc"), (SECOND_UPLINK, "a")],
-    ids=["default", "VXLAN", "LVS", "NAT"],
+    [
+        ("{}", ""),
+        (VXLAN, "bc"),
+        (LVS, "bc"),
+        (SECOND_UPLINK, "a"),
+        (PRIMARY + "install: {release: debian-13}", ""),
+        (PRIMARY + "install: {release: almalinux-9}", "abc"),
+    ],
+    ids=["default", "VXLAN", "LVS", "NAT", "primary on Debian", "primary on EL"],
 )
 def test_only_the_names_that_a_service_gets_are_required(addition: str, nodes: str) -> None:
     Path("servers.csv").write_text(SERVERS)
