@@ -48,6 +48,9 @@ def ask_if_same_node(record: ServerRecord, node: str) -> bool:
 def accept_suggestion(question: str, _options: Sequence[str], suggested: int | None) -> int:
     """Return the suggested option without prompting, for runs that are not interactive."""
     if suggested is None:
-        hint = "answer in a terminal, list the whole site, or give --like NODE for further servers"
+        hint = (
+            "answer in a terminal, list the whole site, give --node NUMBER=NAME, or give"
+            " --like NODE for further servers"
+        )
         raise B2ctError(question, hint)
     return suggested

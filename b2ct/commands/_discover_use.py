@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING, Final
 from b2ct.check.report import short_list
 from b2ct.deploy.state import state_folder, state_path
 from b2ct.errors import B2ctError
+from b2ct.model import Erase
 
 if TYPE_CHECKING:
+    from b2ct.discover.plan import NodePlan
     from b2ct.model import ResolvedNode, Site
 
 _CREATED_FILE: Final = "created"
@@ -25,11 +27,19 @@ def mark_as_new(file: Path, site: Site) -> None:
         (state_folder(file, site.site.name) / _CREATED_FILE).touch()
 
 
-def refuse_replacing(file: Path, old: Site, new: Site, named: Container[str]) -> None:
-    """Raise if a node that may be running loses its name, roles or addresses, unless ``named``."""
+def refuse_replacing(
+    file: Path, old: Site, new: Site, plan: NodePlan, named: Container[str]
+) -> None:
+    """Raise if a node that may be running loses its name, roles or addresses, unless ``named``.
+
+    Nor may it pass its consent to erase on to a server that has no name.
+    """
     if (state_path(file, old.site.name) / _CREATED_FILE).exists():
         return
     kept = {name: (set(node.roles), node.addresses) for name, node in new.nodes.items()}
+    for placement in plan.placements:
+        if placement.erase not in (None, Erase.BLANK) and not placement.record.node:
+            kept.pop(placement.node)
     replaced = [
         name
         for name, node in old.nodes.items()
@@ -37,7 +47,7 @@ def refuse_replacing(file: Path, old: Site, new: Site, named: Container[str]) ->
     ]
     if replaced:
         raise B2ctError(
-            f"the list replaces {short_list(replaced)}, which may have been deployed elsewhere",
+            f"the servers replace {short_list(replaced)}, which may have been deployed elsewhere",
             "if no such node runs, add --consent; for further servers, give --like NODE",
         )
 

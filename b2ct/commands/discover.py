@@ -187,7 +187,7 @@ def command(
     if should_write:
         prompts.confirm_write(file, interactive=interactive, yes=yes)
         if not (interactive or consent):
-            refuse_replacing(file, old_site, new_site, nodes.values())
+            refuse_replacing(file, old_site, new_site, plan, nodes.values())
         bom = old_bytes[: len(old_bytes) - len(old_text.encode())]
         write_if_unchanged(file, old_bytes, bom + new_text.encode())
     if as_json:

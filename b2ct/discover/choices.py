@@ -39,7 +39,7 @@ class Questions:
         self._answers: dict[tuple[Any, ...], int] = {}
 
     def ask(
-        self, record: ServerRecord, question: str, options: Sequence[str], suggested: int
+        self, record: ServerRecord, question: str, options: Sequence[str], suggested: int | None
     ) -> int:
         """Ask the admin a question about a server, and return the index of the option chosen.
 

@@ -288,10 +288,14 @@ class _NodePlanner:
             f"site.yml has nodes without MAC address: {self._vacant_names_text}. Is {{}}"
             " one of them?"
         )
-        answer = self.questions.ask(
-            record, question, ("yes, the next one", "no, it is a further node"), 0
-        )
-        return answer == 0
+        options = ("yes, the next one", "no, it is a further node")
+        return self.questions.ask(record, question, options, None if self._is_in_use else 0) == 0
+
+    @cached_property
+    def _is_in_use(self) -> bool:
+        """Whether this workstation has a sign that one of the vacant nodes is running."""
+        nodes = (self.site.resolved[name] for name in self._vacant)
+        return self.user_options.is_deployed or any(map(self.user_options.sign_of_use, nodes))
 
     def _place_on_existing(self, record: ServerRecord, node: SiteNode) -> Placement:
         """Assign a server to a node of site.yml, updating its MACs, serial number and disk."""

@@ -12,6 +12,7 @@ from typing import Any
 import pexpect
 import pytest
 
+from b2ct.deploy.state import state_folder
 from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
@@ -122,6 +123,18 @@ def test_node_without_mac_addresses_gets_first_unassigned_server(
     assert nodes["node1"].macs["ens1f1"] == "52:54:00:02:00:02"
     assert nodes["node9"].serial == "CZ4001B001"
     assert str(nodes["node9"].addresses["service"].ipv4) == "10.20.0.22"
+
+
+def test_yes_does_not_guess_which_server_a_deployed_node_is(
+    tmp_path: Path, usb_key_with, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    (tmp_path / "site.yml").write_text(site_with_vacant_node())
+    (state_folder(tmp_path / "site.yml", load_site(tmp_path).site.name) / "deploy-1.log").touch()
+    usb_key = usb_key_with(server_record(1))
+    result = discover(usb_key, tmp_path, "--yes")
+    assert (result.exit_code, "--node" in result.stderr) == (2, True), result.output
+    assert discover(usb_key, tmp_path, "--yes", "--node", "1=node1").exit_code == 0
 
 
 def test_replaced_nic_updates_mac_address_of_its_node(site: Path, usb_key_with) -> None:

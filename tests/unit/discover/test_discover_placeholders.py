@@ -155,6 +155,21 @@ def test_yes_replaces_no_node_that_may_have_been_deployed_from_elsewhere(
     assert admin.changed_nodes(content, "--consent")
 
 
+def test_yes_gives_no_server_the_erase_consent_of_a_copied_node_by_a_guess(admin: Admin) -> None:
+    run_new(admin, "--used-disks")
+    admin.site = admin.site.rename("site.yml")
+    content = f"MAC\n{MAC_A}"
+    assert "add --consent" in admin.expect_refusal(content)
+    assert list(admin.changed_nodes(content, "--node", "1=node2")) == ["node2"]
+
+
+def test_row_without_a_name_fills_no_node_whose_host_key_is_known(admin: Admin) -> None:
+    run_new(admin)
+    Path(".ssh").mkdir()
+    Path(".ssh/known_hosts").write_text("".join(f"192.0.2.{end} {KEY}\n" for end in (11, 21, 22)))
+    assert "--node" in admin.expect_refusal(f"MAC\n{MAC_A}")
+
+
 def test_list_with_the_known_front_end_replaces_the_other_placeholders(admin: Admin) -> None:
     run_new(admin)
     front_end = f"{HEADER}control1,head,192.0.2.11,{MAC_A}\n"
