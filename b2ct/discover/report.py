@@ -148,7 +148,12 @@ def _list_as_json(
 def _table_row(finding: Finding, plan: NodePlan, old_site: Site) -> tuple[str, ...]:
     """Return a server's table row: number, model, serial, one NIC, and state in site.yml."""
     record = finding.record
-    nic = min(record.cards, key=lambda nic: not nic.link, default=None)
+    if finding.node:
+        macs = old_site.nodes[finding.node].macs
+    else:
+        macs = plan.placement_of(record).entries.get("macs", {})
+    own_nics = [nic for mac in macs.values() for nic in record.cards if nic.mac == mac]
+    nic = min(own_nics or record.cards, key=lambda nic: not nic.link, default=None)
     port = f" at {nic.switch} {nic.port}".rstrip() if nic and nic.switch else ""
     return (
         str(record.number),

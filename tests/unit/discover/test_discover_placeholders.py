@@ -170,6 +170,12 @@ def test_row_without_a_name_fills_no_node_whose_host_key_is_known(admin: Admin) 
     assert "--node" in admin.expect_refusal(f"MAC\n{MAC_A}")
 
 
+def test_table_shows_a_nic_that_the_node_uses(admin: Admin) -> None:
+    for _new_then_known in range(2):
+        admin.changed_nodes(f"host,eno2,eno1\nnode2,{MAC_B},{MAC_A}")
+        assert f"eno1 {MAC_A}" in admin.output
+
+
 def test_list_with_the_known_front_end_replaces_the_other_placeholders(admin: Admin) -> None:
     run_new(admin)
     front_end = f"{HEADER}control1,head,192.0.2.11,{MAC_A}\n"
