@@ -94,6 +94,8 @@ def _split_mac_column(columns: list[Column], resolver: NameResolver) -> list[Col
     if len(nic_columns) != 1 or resolver.is_nic(nic_columns[0].nic):
         return columns
     (column,) = nic_columns
+    if any(map(resolver.is_nic, split_words(column.header))):
+        return columns
     count = max((len(cells.split_macs(value)) for value in column.values), default=0)
     if count < 2:
         return columns

@@ -29,9 +29,14 @@ _SHARED_SERIAL_HINT: Final = ", or if servers share it, leave it out with --colu
 _TOTALS_LABEL: Final = re.compile(
     r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b(?![.-]\w)", re.IGNORECASE
 )
-_STATUS_HEADER: Final = re.compile(r"(lifecycle |asset |device )?stat(us|e|o|ut)", re.IGNORECASE)
+_STATUS_HEADER: Final = re.compile(
+    r"((life ?cycle|asset|device|server|host|install|operational)[ _]?)?(stat(us|e|o|ut)|zustand)",
+    re.IGNORECASE,
+)
 _RETIRED_STATUS: Final = re.compile(
-    r"decommission(ing|ed)|retired|disposed|scrapped|failed|broken|dead|defective", re.IGNORECASE
+    r"(decommission(ing|ed)|retired|disposed|scrapped|sold|out of service"
+    r"|dismesso|ausgemustert|hors service)\b.*|failed|broken|dead|defective|defekt",
+    re.IGNORECASE,
 )
 #: The answers for a role that b2ct does not know.
 _ROLE_MEANINGS: Final = {
@@ -103,6 +108,11 @@ def read_list(
     return ServerList(reader.sheet.name, servers, reader.columns, reader.left_out, (*reader.bmcs,))
 
 
+def _without_struck_cells(row: Row) -> Row:
+    texts = ("" if index in row.struck else text for index, text in enumerate(row.cells))
+    return Row(row.line, tuple(texts))
+
+
 def _suggests_server(cell: str, column: Column) -> bool:
     """Return whether a cell makes its row a server; a delivery list also has cables and rails."""
     if column.use is ColumnUse.MODEL:
@@ -129,7 +139,7 @@ class _ListReader:
 
     def servers(self) -> tuple[ListedServer, ...]:
         """Return the servers, and add any errors in their data to ``problems``."""
-        rows = [row for row in self.rows if self._is_data_row(row)]
+        rows = [_without_struck_cells(row) for row in self.rows if self._is_data_row(row)]
         for cell in dict.fromkeys(self._cell(row, ColumnUse.ROLE).lower() for row in rows):
             if cell and not cells.is_roles(cell):
                 self._settle_role(cell)
@@ -257,7 +267,10 @@ class _ListReader:
         """
         filled_cells = [cell for cell in row.cells if cell]
         used_columns = [column for column in self.columns if column.use is not ColumnUse.IGNORE]
-        if row.is_struck_out:
+        has_struck_name = any(
+            name.index in row.struck for name in self._columns_for(ColumnUse.NODE)
+        )
+        if has_struck_name or 2 * len(row.struck) > len(filled_cells):
             self.left_out[row.line] = "struck out"
         # "#" starts a comment, except in "#1" and in spreadsheet errors such as "#N/A".
         elif re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):

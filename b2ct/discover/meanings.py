@@ -166,7 +166,7 @@ def _possible_uses(
 def _may_hold_mainboards(column: Column) -> bool:
     """Return whether only the word "board" suggests BMCs, and no address or name in the column."""
     return qualifiers(column.header) - {"name"} == {"board"} and not any(
-        is_bmc_name(value) or re.search(r"\.\w+\.|:", value) for value in column.values
+        is_bmc_name(value) or re.match(r"\S*(\.\w+\.|:)", value) for value in column.values
     )
 
 

@@ -40,11 +40,11 @@ _RESAVE_HINT: Final = "open it in your spreadsheet program and save it as CSV or
 
 @dataclass(frozen=True)
 class Row:
-    """A non-empty row, and the number of the line on which it starts."""
+    """A non-empty row, the line on which it starts, and the indexes of its struck-out cells."""
 
     line: int
     cells: tuple[str, ...]
-    is_struck_out: bool = False
+    struck: frozenset[int] = frozenset()
 
     def __getitem__(self, column: int) -> str:
         return self.cells[column] if column < len(self.cells) else ""
@@ -199,8 +199,8 @@ def _read_workbook(content: bytes, source: Path) -> dict[str, tuple[bool, tuple[
         with warnings.catch_warnings(action="ignore"):  # about styles and extensions
             sheets = Workbook(content, str(source)).sheets()
             return {
-                title: (visible, tuple(_sheet_rows(cells, struck_lines)))
-                for title, visible, cells, struck_lines in sheets
+                title: (visible, tuple(_sheet_rows(cells, struck)))
+                for title, visible, cells, struck in sheets
             }
     except B2ctError:
         raise
@@ -208,12 +208,12 @@ def _read_workbook(content: bytes, source: Path) -> dict[str, tuple[bool, tuple[
         raise B2ctError(f"{source} is damaged, or is not an .xlsx workbook", _RESAVE_HINT) from None
 
 
-def _sheet_rows(rows: dict[int, dict[int, str]], struck_lines: set[int]) -> Iterator[Row]:
+def _sheet_rows(rows: dict[int, dict[int, str]], struck: dict[int, set[int]]) -> Iterator[Row]:
     """Yield the rows of a sparse {line: {column: text}} table, padded to the same width."""
     width = max((max(cells) for cells in rows.values()), default=0)
     for line, cells in sorted(rows.items()):
         texts = tuple(cells.get(column, "") for column in range(1, width + 1))
-        yield Row(line, texts, line in struck_lines)
+        yield Row(line, texts, frozenset(column - 1 for column in struck.get(line, ())))
 
 
 def _titles_with(is_wanted: Callable[[str], bool], sheets: dict[str, tuple[Row, ...]]) -> list[str]:

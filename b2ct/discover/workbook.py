@@ -10,7 +10,6 @@ from __future__ import annotations
 import io
 import re
 import zipfile
-from collections import Counter
 from collections.abc import Iterator
 from typing import IO, Any, Final
 from xml.etree.ElementTree import iterparse
@@ -156,17 +155,18 @@ class Workbook:
             merged_ranges.append((rows, columns))
         return merged_ranges
 
-    def sheets(self) -> Iterator[tuple[str, bool, Cells, set[int]]]:
-        """Yield each sheet's title, whether it is visible, its non-empty cells, and struck rows.
+    def sheets(self) -> Iterator[tuple[str, bool, Cells, dict[int, set[int]]]]:
+        """Yield each sheet's title, whether it is visible, and its non-empty cells.
 
-        A row counts as struck out if most of its cells are.
+        The last item has the struck-out columns of each row.
         """
         for sheet, part in self._sheets:
             rows: Cells = {}
             width = 0
-            struck_counts: Counter[int] = Counter()
+            struck: dict[int, set[int]] = {}
             for row_number, column, text, style_id in self._read_cells(part):
-                struck_counts[row_number] += style_id in self._struck_styles
+                if style_id in self._struck_styles:
+                    struck.setdefault(row_number, set()).add(column)
                 self._count_chars(text)
                 if row_number not in rows or column > width:
                     width = max(width, column)
@@ -174,10 +174,9 @@ class Workbook:
                     require_small_table(self._file, len(rows), width, self._cell_count)
                 rows[row_number][column] = text
             self._cell_count += len(rows) * width
-            struck_rows = {line for line in rows if 2 * struck_counts[line] > len(rows[line])}
             for row_numbers, columns in self._merged_ranges[part]:
                 self._apply_merged_range(rows, row_numbers, columns)
-            yield sheet.name, sheet.state == "visible", rows, struck_rows
+            yield sheet.name, sheet.state == "visible", rows, struck
 
     def _apply_merged_range(self, rows: Cells, lines: range, columns: range) -> None:
         """Repeat a merged cell's text in each row that it spans, in its first column only.

@@ -228,6 +228,7 @@ def test_each_mac_address_of_a_cell_is_checked(read: Read) -> None:
 def test_column_named_board_may_hold_mainboards(read: Read) -> None:
     text = "host,Board,IPMI IP\na,X12DPi-NT6,198.51.100.5"
     assert "--column 'Board=model' or --column 'Board=board'" in refusal(read, text)
+    assert "'Board=model'" in refusal(read, text.replace("-NT6", " rev 1.0.2"))
     (server,) = read(text, lambda *_: 0).servers
     assert (server.model, server.board) == ("X12DPi-NT6", "198.51.100.5")
     for bmc in ("198.51.100.5", "a.oob.example.org", "a-ipmi"):
@@ -252,3 +253,35 @@ def test_struck_out_rows_are_left_out(tmp_path: Path) -> None:
     server_list = read_list(tmp_path / "list.xlsx", None, {})
     assert [server.node for server in server_list.servers] == ["a"]
     assert server_list.left_out == {3: "struck out"}
+
+
+def test_struck_out_name_ends_a_server_and_another_cell_counts_as_empty(tmp_path: Path) -> None:
+    book = openpyxl.Workbook()
+    book.active.append(["Name", "S/N", "MAC", "Rack"])
+    for number, name in enumerate("abc"):
+        book.active.append([name, f"CZ{number}", f"52:54:00:00:01:0{number}", "B2"])
+    for cell in ("A3", "C4"):
+        book.active[cell].font = Font(strike=True)
+    book.save(tmp_path / "list.xlsx")
+    servers = read_list(tmp_path / "list.xlsx", None, {}).servers
+    assert [(server.node, len(server.macs)) for server in servers] == [("a", 1), ("c", 0)]
+
+
+@pytest.mark.parametrize(
+    ("header", "status", "count"),
+    [
+        ("Install status", "Decommissioned 2025", 1),
+        ("Operational status", "out of service", 1),
+        ("Stato", "dismesso", 1),
+        ("Status", "Sold", 1),
+        ("Status", "failed fan replaced", 2),
+        ("Backup status", "failed", 2),
+    ],
+)
+def test_other_words_for_retired_servers(read: Read, header: str, status: str, count: int) -> None:
+    assert len(read(f"Name,{header},S/N\na,in use,CZ1\nb,{status},CZ2").servers) == count
+
+
+def test_header_that_names_nics_gives_no_order_to_a_cell(read: Read) -> None:
+    text = "Name,MAC eth1/eth0\na,52:54:00:00:01:01 / 52:54:00:00:01:00"
+    assert ":2: MAC eth1/eth0: " in refusal(read, text)
