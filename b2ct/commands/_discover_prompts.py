@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.errors import B2ctError
+from b2ct.new.disk import check_system_disk
 
 if TYPE_CHECKING:
     from b2ct.discover import ServerRecord
@@ -33,6 +34,21 @@ def prompt_choice(question: str, options: Sequence[str], default_index: int | No
     default = None if default_index is None else default_index + 1
     answer: int = click.prompt("Number", default=default, type=click.IntRange(1, len(options)))
     return answer - 1
+
+
+def prompt_disk(model: str) -> str | None:
+    """Ask for the install disk of a new model; None stands for that of the copied node."""
+
+    def validated(text: str) -> str:
+        try:
+            return text and check_system_disk(text)
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
+
+    question = (
+        f"{model}: disk to install on, such as 'mirror ssd 480GB' (Enter: as the copied node)"
+    )
+    return click.prompt(question, default="", show_default=False, value_proc=validated) or None
 
 
 def ask_if_same_node(record: ServerRecord, node: str) -> bool:

@@ -18,7 +18,7 @@ from b2ct.commands._options import consent_option, json_option, print_json, site
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
-from b2ct.new.disk import check_disk
+from b2ct.new.disk import check_system_disk
 
 if TYPE_CHECKING:
     from b2ct.discover import Finding, ServerList, ServerRecord
@@ -70,7 +70,7 @@ def _number_and_bmc(value: str) -> tuple[int, str]:
 @click.option(
     "--disk",
     metavar="TEXT",
-    type=check_disk,
+    type=check_system_disk,
     help="Type and size of the install disk, such as 'ssd 480GB'. Default: as on the copied node.",
 )
 @list_options
@@ -165,6 +165,7 @@ def command(
             bmc_addresses,
             is_deployed(file, old_site),
             partial(sign_of_use, file),
+            prompts.prompt_disk if interactive else lambda _model: None,
         ),
         prompts.prompt_choice if interactive else prompts.accept_suggestion,
     )

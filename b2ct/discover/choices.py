@@ -21,6 +21,7 @@ class Options:
 
     ``bmc_addresses`` are the addresses of BMCs, which no node may get. ``is_deployed`` and
     ``sign_of_use`` keep nodes from being replaced; the latter returns the reason, or nothing.
+    ``disk_of_model`` asks for the install disk of a model that the site does not have yet.
     """
 
     nodes: Mapping[int, str] = field(default_factory=dict)
@@ -29,6 +30,7 @@ class Options:
     bmc_addresses: frozenset[Address] = frozenset()
     is_deployed: bool = False
     sign_of_use: Callable[[ResolvedNode], str] = lambda _node: ""
+    disk_of_model: Callable[[str], str | None] = lambda _model: None
 
 
 class Questions:

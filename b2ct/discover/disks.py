@@ -120,7 +120,7 @@ def parse_selector(text: str, model_disk: Disk | None) -> dict[str, Any]:
     If ``model_disk``, the copied node's selector, is a RAID, its level and disk count are kept.
     """
     data: dict[str, Any] = parse("\n".join(disk_lines(text)), "disk").data
-    if model_disk is not None and model_disk.raid is not None:
+    if model_disk is not None and model_disk.raid is not None and "raid" not in data:
         data = {"raid": model_disk.raid, **data, "count": len(model_disk.drives)}
     return data
 

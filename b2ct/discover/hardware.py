@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from b2ct.discover import disks
-from b2ct.discover.choices import Questions
+from b2ct.discover.choices import Options, Questions
 from b2ct.discover.listed import MismatchError
 from b2ct.discover.profiles import SiteNode
 from b2ct.discover.record import RecordedDisk, ServerRecord
@@ -27,7 +27,7 @@ class HardwarePlanner:
         self,
         site: Site,
         raw_site: Mapping[str, Any],
-        disk_option: str | None,
+        user_options: Options,
         questions: Questions,
         all_servers: Sequence[ServerRecord],
     ) -> None:
@@ -35,9 +35,16 @@ class HardwarePlanner:
         self.raw_site = raw_site
         self.questions = questions
         self.added: dict[str, Any] = {}
-        self._disk_option = disk_option
+        self._disk_option = user_options.disk
+        self._disk_of_model = user_options.disk_of_model
+        self._answered_disks: dict[str, str | None] = {}
         self._all_servers = all_servers
         self._replaced_nodes: set[str] = set()
+
+    def ask_for_disk(self, model: str) -> None:
+        """Ask once for the system disk of a model's servers, unless ``--disk`` gives it."""
+        if self._disk_option is None and model not in self._answered_disks:
+            self._answered_disks[model] = self._disk_of_model(model)
 
     def for_new_node(
         self, record: ServerRecord, copied_node: SiteNode
@@ -105,8 +112,9 @@ class HardwarePlanner:
         return entries, erase
 
     def _can_keep_disk(self, record: ServerRecord, node: SiteNode) -> bool:
-        """Return whether the node's selector suits the server, and ``--disk`` names no other."""
-        return self._disk_option is None and _selector_fits(record, node, node.disk)
+        """Return whether the node's selector suits the server, and the admin names no other."""
+        is_named = self._disk_option or self._answered_disks.get(record.model)
+        return not is_named and _selector_fits(record, node, node.disk)
 
     def _entry(self, name: str) -> Mapping[str, Any]:
         """Return a ``hardware`` entry, whether it is new or already in site.yml."""
@@ -183,12 +191,16 @@ class HardwarePlanner:
         self.added[name] = entry
         return name
 
-    def _selector_from_option(self, copied_node: SiteNode) -> dict[str, Any] | None:
-        """Return the disk selector for the value of ``--disk``; None without that option."""
+    def _selector_from_option(
+        self, record: ServerRecord, copied_node: SiteNode
+    ) -> dict[str, Any] | None:
+        """Return the disk selector for ``--disk`` or the answer about a model; None without."""
+        if answer := self._answered_disks.get(record.model):
+            return disks.parse_selector(answer, None)
         if self._disk_option is None:
             return None
         selector = disks.parse_selector(self._disk_option, copied_node.disk)
-        if "raid" in selector and "rule" not in selector:
+        if "raid" in selector and "by_path" in selector:
             raise MismatchError(
                 f"--disk names one disk, and {copied_node.name} is installed on a mirror",
                 "give type and size of its disks, such as --disk 'ssd 480GB'",
@@ -202,7 +214,7 @@ class HardwarePlanner:
         selector with the serial numbers of the chosen disks, or an empty one if none is chosen. A
         disk is suggested only if it is probably internal and there is no alternative.
         """
-        option_selector = self._selector_from_option(copied_node)
+        option_selector = self._selector_from_option(record, copied_node)
         desired_disk = Disk.model_validate(option_selector) if option_selector else copied_node.disk
         if _selector_fits(record, copied_node, desired_disk):
             return {}
@@ -247,7 +259,7 @@ class HardwarePlanner:
         The ``erase`` setting of the copied ``old_selector`` is kept.
         """
         erase_setting = {"erase": old_selector["erase"]} if "erase" in old_selector else {}
-        option_selector = self._selector_from_option(copied_node)
+        option_selector = self._selector_from_option(record, copied_node)
         desired_disk = Disk.model_validate(option_selector) if option_selector else None
         if option_selector and _selector_fits(record, copied_node, desired_disk):
             return {**option_selector, **erase_setting}

@@ -38,6 +38,8 @@ _RETIRED_STATUS: Final = re.compile(
     r"|dismesso|ausgemustert|hors service)\b.*|failed|broken|dead|defective|defekt",
     re.IGNORECASE,
 )
+#: An inventory's words for any server, beside roles such as "switch".
+_NO_ROLE_WORDS: Final = ("server", "servers")
 #: The answers for a role that b2ct does not know.
 _ROLE_MEANINGS: Final = {
     "control (the front-end)": "control",
@@ -179,7 +181,7 @@ class _ListReader:
     def _settle_role(self, cell: str) -> None:
         """Find out from ``--column``, or ask, what an unknown word for a role means."""
         meaning = self.resolver.assigned_meaning(cell)
-        if meaning is None and self.resolver.choose:
+        if meaning is None and cell not in _NO_ROLE_WORDS and self.resolver.choose:
             question = f"Which role has a server that the list calls {cell!r}?"
             answer = self.resolver.choose(question, list(_ROLE_MEANINGS), None)
             meaning = list(_ROLE_MEANINGS.values())[answer]
@@ -187,8 +189,9 @@ class _ListReader:
             self._meaning_of_role[cell] = meaning
 
     def _read_roles(self, cell: str) -> tuple[Role, ...]:
+        meaning = self._meaning_of_role.get(cell.lower(), cell)
         try:
-            return cells.read_roles(self._meaning_of_role.get(cell.lower(), cell))
+            return () if meaning.lower() in _NO_ROLE_WORDS else cells.read_roles(meaning)
         except ValueError as error:
             options = f"--column '{cell}=hypervisor' gives it one, '{cell}=ignore' skips the server"
             raise ValueError(f"{error}; {options}") from None

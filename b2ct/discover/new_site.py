@@ -71,10 +71,19 @@ def _roles(
         count = control_count or (_PAIR if sum(is_named) == _PAIR else 1)
         order = sorted(range(len(listed)), key=lambda i: (not is_named[i], bool(roles[i])))
         if choose and count == 1 < len(listed) and sum(is_named) != 1:
-            labels = [_label(server) for server in listed]
-            order = [choose("Which server is the front-end (control node)?", labels, order[0])]
+            question = (
+                "Which server is the front-end (control node)?"
+                " For an HA pair, start again with --controls 2."
+            )
+            order = [choose(question, [_label(server) for server in listed], order[0])]
         for index in order[:count]:
             roles[index].add(Role.CONTROL)
+    controls = [index for index, own in enumerate(roles) if Role.CONTROL in own]
+    while choose and len(controls) > _PAIR:
+        question = "A site has at most two control nodes. Which server runs VMs instead?"
+        labels = [_label(listed[index]) for index in controls]
+        index = controls.pop(choose(question, labels, len(controls) - 1))
+        roles[index] = roles[index] - {Role.CONTROL} | {Role.HYPERVISOR}
     roles = [own or {Role.HYPERVISOR} for own in roles]
     if not any(Role.HYPERVISOR in own for own in roles):
         roles = [own | {Role.HYPERVISOR} if Role.CONTROL in own else own for own in roles]
@@ -97,7 +106,9 @@ def _problems(
 ) -> Iterator[Problem]:
     controls = [server for server, own in zip(listed, roles, strict=True) if Role.CONTROL in own]
     for server in controls[_PAIR:]:
-        hint = "a site has one, or an HA pair; give this server another role"
+        hint = (
+            "a site has one, or an HA pair; give this server another role, or choose in a terminal"
+        )
         yield server.problem(f"this is one of {len(controls)} control nodes", hint)
     line_of_bmc: dict[str, int] = {}
     for server in listed:

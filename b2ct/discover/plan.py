@@ -128,14 +128,13 @@ class _NodePlanner:
     ) -> None:
         servers = [finding.record for finding in comparison.findings if finding.node is None]
         all_servers = [finding.record for finding in comparison.findings]
+        self._known_models = {found.record.model for found in comparison.findings if found.node}
         self._shared_serials = comparison.shared
         self.site = site
         self.raw_site = raw_site
         self.user_options = user_options
         self.questions = Questions(choose)
-        self.hardware = HardwarePlanner(
-            site, raw_site, user_options.disk, self.questions, all_servers
-        )
+        self.hardware = HardwarePlanner(site, raw_site, user_options, self.questions, all_servers)
         listed_servers = [server for server in servers if isinstance(server, ListedServer)]
         reserved = user_options.bmc_addresses.union(
             *(server.addresses for server in listed_servers)
@@ -223,12 +222,20 @@ class _NodePlanner:
         # A hypervisor beside the only node, control1, is node1.
         leaves_series = name_prefix(copied_name) == Role.CONTROL and Role.CONTROL not in roles
         name = name or self._free_names.after("node1" if leaves_series else copied_name)
+        if self._is_new_model(record):
+            self.hardware.ask_for_disk(record.model)
         hardware_entries, erase = self.hardware.for_new_node(record, copied_node)
         entries = {"roles": [role.value for role in roles], **hardware_entries}
         entries |= fencing.fencing_entries(self.site, record, copied_node, name, roles)
         entries |= self._identity_entries(record, copied_node)
         entries["addresses"] = self._addresses(record, copied_node, keep=False)
         return Placement(record, name, None, entries, erase)
+
+    def _is_new_model(self, record: ServerRecord) -> bool:
+        """Return whether a list gives a model whose disks neither it nor site.yml describes."""
+        if not isinstance(record, ListedServer) or record.hardware or not record.model:
+            return False
+        return record.model not in self._known_models and not self._profiles.named_by(record.model)
 
     def _replace_placeholder(self, server: ListedServer, old_name: str, name: str) -> Placement:
         """Give a placeholder the name, roles, hardware and addresses of a listed server.

@@ -2,11 +2,21 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from b2ct.load import load_site
 from tests.support.sites.new_command import blank_workstation
-from tests.unit.new.test_new_from_list import FOLDER, MAC, checked_site, run_with_list, terminal
+from tests.unit.new.test_new_from_list import (
+    FOLDER,
+    MAC,
+    b2ct,
+    checked_site,
+    roles_of,
+    run_with_list,
+    terminal,
+)
 
 __all__ = ["blank_workstation", "terminal"]  # for pytest
 
@@ -123,3 +133,42 @@ def test_the_answer_decides_on_the_tag(cell, options, vlan):
 def test_two_tags_are_refused(last_tag, card, message):
     result = run_with_list(three_servers("VLAN", 408, 408, last_tag), f"--column VLAN=vlan {card}")
     assert (result.exit_code, message in result.stderr) == (2, True), result.output
+
+
+def test_server_is_no_role():
+    site = checked_site(three_servers("Role", "Server", "Server", "server"))
+    assert list(roles_of(site).values()) == ["control", "hypervisor", "hypervisor"]
+
+
+@pytest.mark.parametrize(
+    ("options", "answers", "hypervisor"), [("", "1\n", "host1"), ("--controls 2", "\n", "host3")]
+)
+def test_a_third_controller_becomes_a_hypervisor(terminal, options, answers, hypervisor):
+    text = three_servers("Role,BMC", *(f"controller,198.51.100.{n}" for n in range(1, 4)))
+    result = run_with_list(text, options, answers + "\n" * 9 + "n\n")
+    assert result.exit_code == 0, result.output
+    roles = roles_of(load_site(FOLDER))
+    assert roles == dict.fromkeys(roles, "control") | {hypervisor: "hypervisor"}
+
+
+def disks_after_delivery(*options, answers=None):
+    """Add an R660 and another R740 to a site of mirrored SSDs; return their disks."""
+    models = ("R640", "R740", "R740", "R660", "R740")
+    checked_site(three_servers("Model", *models[:3]), "--disk 'mirror ssd 960GB' --yes")
+    Path("more.csv").write_text(three_servers("Model", *models))
+    result = b2ct("discover", "more.csv", "torino", "--like", "host2", *options, answers=answers)
+    assert result.exit_code == 0, result.output
+    nodes = load_site(FOLDER).resolved
+    return [(nodes[name].disk.rule.type, nodes[name].disk.raid) for name in ("host4", "host5")]
+
+
+@pytest.mark.parametrize(
+    ("answer", "disk"),
+    [("floppy\nmirror nvme 480GB", ("nvme", 1)), ("nvme", ("nvme", None)), ("", ("ssd", 1))],
+)
+def test_discover_asks_for_the_disk_of_a_new_model(terminal, answer, disk):
+    assert disks_after_delivery(answers=f"{answer}\n\n") == [disk, ("ssd", 1)]
+
+
+def test_discover_takes_a_mirror_as_new_does():
+    assert disks_after_delivery("--yes", "--disk", "mirror nvme 480GB") == [("nvme", 1)] * 2
