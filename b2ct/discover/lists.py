@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -262,6 +263,25 @@ class _ListReader:
             self._add_problem(row.line, f"{column.label}: {error}", hint)
             return None
 
+    @cached_property
+    def _server_id_use(self) -> ColumnUse:
+        return ColumnUse.NODE if self._columns_for(ColumnUse.NODE) else ColumnUse.SERIAL
+
+    @cached_property
+    def _lines_of_struck_names(self) -> set[int]:
+        """The lines of each NIC and server whose name, or else serial number, is struck out."""
+        id_indexes = {column.index for column in self._columns_for(self._server_id_use)}
+        nic_indexes = {column.index for column in self._columns_for(ColumnUse.NIC)}
+        lines = set()
+        is_server_struck = False
+        for row in self.rows:
+            continues_server = nic_indexes and not self._cell(row, self._server_id_use)
+            if not continues_server:
+                is_server_struck = bool(id_indexes & row.struck)
+            if is_server_struck or nic_indexes & row.struck:
+                lines.add(row.line)
+        return lines
+
     def _is_data_row(self, row: Row) -> bool:
         """Return whether a row describes a server or NIC, and is no comment, subtitle or total.
 
@@ -270,10 +290,7 @@ class _ListReader:
         """
         filled_cells = [cell for cell in row.cells if cell]
         used_columns = [column for column in self.columns if column.use is not ColumnUse.IGNORE]
-        has_struck_name = any(
-            name.index in row.struck for name in self._columns_for(ColumnUse.NODE)
-        )
-        if has_struck_name or 2 * len(row.struck) > len(filled_cells):
+        if row.line in self._lines_of_struck_names or 2 * len(row.struck) > len(filled_cells):
             self.left_out[row.line] = "struck out"
         # "#" starts a comment, except in "#1" and in spreadsheet errors such as "#N/A".
         elif re.match(r"#(?!\d|[A-Z/0]+[!?]|N/A|NOT CALC|##)", row[0]):
@@ -369,7 +386,7 @@ class _ListReader:
 
     def _servers_from_nic_rows(self, rows: Sequence[Row]) -> list[_ServerDraft]:
         """Group the rows of a list with one row per NIC into servers, by name or serial."""
-        server_id_use = ColumnUse.NODE if self._columns_for(ColumnUse.NODE) else ColumnUse.SERIAL
+        server_id_use = self._server_id_use
         if not self._columns_for(server_id_use) or len(self._columns_for(ColumnUse.MAC)) != 1:
             raise self.sheet.refusal(
                 self.header.line,

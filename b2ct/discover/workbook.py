@@ -176,6 +176,9 @@ class Workbook:
             self._cell_count += len(rows) * width
             for row_numbers, columns in self._merged_ranges[part]:
                 self._apply_merged_range(rows, row_numbers, columns)
+                if columns.start in struck.get(row_numbers.start, ()):
+                    for line in filter(rows.__contains__, row_numbers):
+                        struck.setdefault(line, set()).add(columns.start)
             yield sheet.name, sheet.state == "visible", rows, struck
 
     def _apply_merged_range(self, rows: Cells, lines: range, columns: range) -> None:

@@ -285,3 +285,23 @@ def test_other_words_for_retired_servers(read: Read, header: str, status: str, c
 def test_header_that_names_nics_gives_no_order_to_a_cell(read: Read) -> None:
     text = "Name,MAC eth1/eth0\na,52:54:00:00:01:01 / 52:54:00:00:01:00"
     assert ":2: MAC eth1/eth0: " in refusal(read, text)
+
+
+@pytest.mark.parametrize("header", ["Device", "S/N"])
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_struck_out_server_takes_all_its_nics_along(
+    tmp_path: Path, header: str, is_merged: bool
+) -> None:
+    book = openpyxl.Workbook()
+    book.active.append([header, "Interface", "MAC", "Rack"])
+    rows = [("cz1", "eno1"), ("cz2", "eno1"), (None, "eno2"), ("cz3", "eno1"), (None, "eno2")]
+    for number, row in enumerate([*rows, (None, "eno3")]):
+        book.active.append([*row, f"52:54:00:00:01:0{number}", "B2"])
+    for cell in ("A3", "B7"):
+        book.active[cell].font = Font(strike=True)
+    if is_merged:
+        book.active.merge_cells("A3:A4")
+    book.save(tmp_path / "list.xlsx")
+    server_list = read_list(tmp_path / "list.xlsx", None, {})
+    assert [list(server.macs) for server in server_list.servers] == [["eno1"], ["eno1", "eno2"]]
+    assert server_list.left_out == dict.fromkeys((3, 4, 7), "struck out")
