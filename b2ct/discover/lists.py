@@ -13,7 +13,15 @@ from typing import Any, Final, TypeVar
 from b2ct.discover import cells
 from b2ct.discover.choices import Choose
 from b2ct.discover.columns import read_columns
-from b2ct.discover.headers import Column, ColumnUse, NameResolver, is_bmc_name, is_management_name
+from b2ct.discover.headers import (
+    ARTICLE_HEADER,
+    Column,
+    ColumnUse,
+    NameResolver,
+    header_key,
+    is_bmc_name,
+    is_management_name,
+)
 from b2ct.discover.record import ListedServer
 from b2ct.discover.sheet import Row, Sheet, read_sheet
 from b2ct.errors import B2ctError, Problem, ProblemsError
@@ -118,7 +126,7 @@ def _without_struck_cells(row: Row) -> Row:
 
 def _suggests_server(cell: str, column: Column) -> bool:
     """Return whether a cell makes its row a server; a delivery list also has cables and rails."""
-    if column.use is ColumnUse.MODEL:
+    if column.use is ColumnUse.MODEL and ARTICLE_HEADER.fullmatch(header_key(column.header)):
         return column.values.count(cell) > 1
     return not cells.is_empty(cell)
 

@@ -172,3 +172,8 @@ def test_discover_asks_for_the_disk_of_a_new_model(terminal, answer, disk):
 
 def test_discover_takes_a_mirror_as_new_does():
     assert disks_after_delivery("--yes", "--disk", "mirror nvme 480GB") == [("nvme", 1)] * 2
+
+
+def test_a_server_of_its_own_model_without_its_numbers_is_refused():
+    result = run_with_list("Model,S/N\nR450,\nR650,CZJ4120A1B\nR650,CZJ4120A1C\n")
+    assert "servers.csv:2: no MAC address, and no usable serial number" in result.stderr
