@@ -28,6 +28,7 @@ from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.model import Role, Site
 
 _T = TypeVar("_T")
+_OPTIONAL_USES: Final = (ColumnUse.ROLE, ColumnUse.ADDRESS, ColumnUse.DNS)
 _TRUE_VALUES: Final = ("true", "yes", "1", "x")
 #: Virtual interfaces: NetBox's types, as values and as labels; and Linux's names.
 _VIRTUAL_TYPE: Final = re.compile(r"virtual|bridge|lag|link aggregation.*", re.IGNORECASE)
@@ -266,7 +267,7 @@ class _ListReader:
         try:
             return parse(row[column.index])
         except ValueError as error:
-            is_optional = column.use in (ColumnUse.ROLE, ColumnUse.ADDRESS) or column.rank > 0
+            is_optional = column.use in _OPTIONAL_USES or column.rank > 0
             hint = f"{column.option('ignore')} leaves the column out" if is_optional else ""
             self._add_problem(row.line, f"{column.label}: {error}", hint)
             return None
@@ -345,7 +346,12 @@ class _ListReader:
                     message = f"{column.label}: an earlier line of this server has another value"
                     self._add_problem(row.line, message, "correct one of them")
         for column in self._columns_for(ColumnUse.DNS):
-            server.name_servers += self._parse_cell(row, column, cells.read_addresses) or ()
+            addresses = self._parse_cell(row, column, cells.read_addresses) or ()
+            server.name_servers += (
+                address
+                for address in addresses
+                if not (address.is_unspecified or address.is_loopback)
+            )
         if domain := cells.read_domain(self._cell(row, ColumnUse.NODE)):
             server.facts["domain"] = domain
 

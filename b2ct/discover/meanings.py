@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -73,15 +73,28 @@ def settle_columns(
         raise ProblemsError(problems)
     if resolver.site:
         return settled
-    return [_with_dns_use(column) for column in _with_network_columns(settled)]
+    return list(_with_dns_columns(_with_network_columns(settled)))
 
 
-def _with_dns_use(column: Column) -> Column:
-    is_unknown = column.use is ColumnUse.IGNORE and column.rank >= 0
-    has_addresses = cells.any_parses(cells.read_addresses, column.values)
-    if is_unknown and has_addresses and DNS_HEADER.fullmatch(header_key(column.header)):
-        return _with_use(column, ColumnUse.DNS)
-    return column
+def _with_dns_columns(columns: Sequence[Column]) -> Iterator[Column]:
+    """Yield the columns, with those of the nodes' name servers marked.
+
+    Name servers after another gateway than the nodes' belong to that network, such as the BMCs'.
+    """
+    own_addresses = [column.values for column in columns if column.use is ColumnUse.ADDRESS]
+    is_other_network = False
+    for column in columns:
+        if qualifiers(column.header) & GATEWAY_WORDS and column.values:
+            is_other_network = column.use is not ColumnUse.GATEWAY
+        is_dns = (
+            column.use is ColumnUse.IGNORE
+            and column.rank >= 0
+            and DNS_HEADER.fullmatch(header_key(column.header))
+            and cells.any_parses(cells.read_addresses, column.values)
+            and column.values not in own_addresses
+            and not is_other_network
+        )
+        yield _with_use(column, ColumnUse.DNS) if is_dns else column
 
 
 def _with_use(column: Column, use: ColumnUse) -> Column:

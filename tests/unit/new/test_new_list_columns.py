@@ -177,3 +177,27 @@ def test_discover_takes_a_mirror_as_new_does():
 def test_a_server_of_its_own_model_without_its_numbers_is_refused():
     result = run_with_list("Model,S/N\nR450,\nR650,CZJ4120A1B\nR650,CZJ4120A1C\n")
     assert "servers.csv:2: no MAC address, and no usable serial number" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("headers", "cell", "expected"),
+    [
+        ("DNS 1,DNS 2", "192.0.2.53,0.0.0.0", ["192.0.2.53"]),
+        ("DNS", "127.0.0.1 192.0.2.53", ["192.0.2.53"]),
+        ("iDRAC IP,Gateway,DNS", "198.51.100.{},192.0.2.1,192.0.2.53", ["192.0.2.53"]),
+        (
+            "Gateway,DNS,iDRAC IP,Gateway,DNS",
+            "192.0.2.1,192.0.2.53,198.51.100.{},198.51.100.254,198.51.100.53",
+            ["192.0.2.53"],
+        ),
+        ("DNS,DNS IP", "192.0.2.53,192.0.2.3{}", ["192.0.2.53"]),
+    ],
+)
+def test_only_name_servers_that_the_nodes_can_ask_are_taken(headers, cell, expected):
+    site = checked_site(three_servers(headers, *map(cell.format, (1, 2, 3))))
+    assert list(map(str, site.site.dns.servers)) == expected
+
+
+def test_a_column_of_name_servers_that_cannot_be_read_can_be_left_out():
+    result = run_with_list(three_servers("DNS", "192.0.2.53", "same", "same"))
+    assert "--column 'DNS=ignore' leaves the column out" in result.stderr
