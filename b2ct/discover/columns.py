@@ -117,7 +117,7 @@ def _find_header(sheet: Sheet, resolver: NameResolver) -> tuple[Row, tuple[Row, 
 
     def is_header_word(cell: str) -> bool:
         patterns = (
-            pattern for pattern_pair in HEADER_PATTERNS.values() for pattern in pattern_pair
+            pattern for use_patterns in HEADER_PATTERNS.values() for pattern in use_patterns
         )
         return bool(cell) and (
             any(
@@ -235,7 +235,7 @@ def _classify_column(column: Column, resolver: NameResolver) -> Column:
     """Return a server list's column with its use, from ``--column`` or its header and values.
 
     ``rank`` says how certain that is, and the lowest wins among columns with the same use: -1 for
-    ``--column``, 0 for the exact name, 1 for a usual header and 2 for a fallback header.
+    ``--column``, 0 for the exact name, 1 for a usual header and more for a fallback header.
     """
     header = column.header
     values = column.values
@@ -251,8 +251,8 @@ def _classify_column(column: Column, resolver: NameResolver) -> Column:
     if key in (ColumnUse.NODE, ColumnUse.SERIAL, ColumnUse.MODEL, ColumnUse.BMC):
         return replace(column, use=ColumnUse(key))
     has_clear_macs = any(cells.is_surely_mac(cells.split_macs(value)[0]) for value in values)
-    for use, pattern_pair in HEADER_PATTERNS.items():
-        for rank, pattern in enumerate(pattern_pair, 1):
+    for use, use_patterns in HEADER_PATTERNS.items():
+        for rank, pattern in enumerate(use_patterns, 1):
             if re.fullmatch(pattern, key) and not (use is ColumnUse.HARDWARE and has_clear_macs):
                 return _ignore_if_values_differ(replace(column, use=use, rank=rank), resolver)
     header_suggests_macs = resolver.is_about_macs(header) or is_bmc_name(header)

@@ -70,7 +70,7 @@ class Column:
         return f"--column '{self.header or self.index + 1}={meaning}'"
 
 
-#: Two patterns per use, matched against :func:`header_key`: the usual headers, and fallbacks.
+#: The patterns of each use, matched against :func:`header_key`: the usual headers, then fallbacks.
 #: NetBox's headers come from DeviceTable, InterfaceTable and MACAddressTable in
 #: dcim/tables/devices.py, and from its import forms.
 HEADER_PATTERNS: Final = {
@@ -87,8 +87,9 @@ HEADER_PATTERNS: Final = {
     ),
     ColumnUse.MODEL: (
         r"(system|server|device|hardware|hw|(make|brand|vendor|manufacturer|hersteller)(and)?)?"
-        r"model(name|number|no|nr|lo|l|e|o)?",
+        r"model(name|lo|l|e|o)?",
         r"product(name)?|devicetype|serverhardwaretype|machinetype(model)?|mtm",
+        r"(system|server|device|hardware|hw)?model(number|no|nr)",
     ),
     ColumnUse.HARDWARE: (r"(hardware|hw)(profile|type|kind|class)?", r"(?!)"),
     ColumnUse.ROLE: (

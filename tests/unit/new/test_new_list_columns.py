@@ -201,3 +201,9 @@ def test_only_name_servers_that_the_nodes_can_ask_are_taken(headers, cell, expec
 def test_a_column_of_name_servers_that_cannot_be_read_can_be_left_out():
     result = run_with_list(three_servers("DNS", "192.0.2.53", "same", "same"))
     assert "--column 'DNS=ignore' leaves the column out" in result.stderr
+
+
+@pytest.mark.parametrize("header", ["Server model", "Product name"])
+def test_a_models_name_comes_before_its_number(header):
+    site = checked_site(three_servers(f"Model number,{header}", "7Z1,SR630", *["7Z2,SR650"] * 2))
+    assert list(site.hardware) == ["sr630", "sr650"]
