@@ -19,6 +19,7 @@ from b2ct.discover.headers import (
     header_key,
     is_bmc_name,
     is_generic_nic_name,
+    port_number,
     qualifiers,
     split_words,
 )
@@ -88,14 +89,16 @@ def read_columns(
 def _split_mac_column(columns: list[Column], resolver: NameResolver) -> list[Column]:
     """Read a column with several MAC addresses per cell like columns "MAC 1", "MAC 2" and so on.
 
-    It must be the only column about NICs, and must not be named after one.
+    It must be the only column about NICs, and must not be named after one. Its header may list the
+    onboard ports in their order.
     """
     nic_columns = [column for column in columns if column.use in (ColumnUse.MAC, ColumnUse.NIC)]
     if len(nic_columns) != 1 or resolver.is_nic(nic_columns[0].nic):
         return columns
     (column,) = nic_columns
-    if any(map(resolver.is_nic, split_words(column.header))):
-        return columns
+    for port, nic in enumerate(filter(resolver.is_nic, split_words(column.header)), 1):
+        if port_number(nic) != port and nic != f"eno{port}":
+            return columns
     count = max((len(cells.split_macs(value)) for value in column.values), default=0)
     if count < 2:
         return columns

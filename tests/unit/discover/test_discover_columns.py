@@ -305,3 +305,9 @@ def test_struck_out_server_takes_all_its_nics_along(
     server_list = read_list(tmp_path / "list.xlsx", None, {})
     assert [list(server.macs) for server in server_list.servers] == [["eno1"], ["eno1", "eno2"]]
     assert server_list.left_out == dict.fromkeys((3, 4, 7), "struck out")
+
+
+@pytest.mark.parametrize("header", ["MAC (NIC1 / NIC2)", "MAC eno1/eno2"])
+def test_header_may_name_the_first_ports_in_their_order(read: Read, header: str) -> None:
+    (server,) = read(f"Name,{header}\na,52:54:00:00:01:01 / 52:54:00:00:01:02").servers
+    assert server.macs == {"MAC1": "52:54:00:00:01:01", "MAC2": "52:54:00:00:01:02"}
