@@ -109,12 +109,19 @@ def line_problem(line: str) -> tuple[str, str] | None:
 
 def _has_script_secret(line: str) -> bool:
     """Return whether a line has a key, or a command that sets a password that is not random."""
-    variables = re.findall(rf"\b(\w+)=\"?(?:\$\(|`)[^;&#]*{_RANDOM}", line)
+    variables = re.findall(rf"\b(\w+)=\"?(?:\$\(|`)(?:'[^']*'|[^;&#'])*(?:'[^']*)?{_RANDOM}", line)
     random = "|".join([_RANDOM, *(rf"\$\{{?{name}\b" for name in variables)])
     return bool(_SCRIPT_SECRET.search(line)) or any(
-        _PASSWORD_INPUT.search(command) and not re.search(random, command)
-        for command in re.split(r";|&&|\|\||\s&\s|\s#", line)
+        not re.search(random, source) for source in _password_sources(line)
     )
+
+
+def _password_sources(line: str) -> Iterator[str]:
+    """Yield what each command of a line feeds to a program that sets a password."""
+    for command in re.split(r";|&&|\|\||&\s|\s#", line):
+        if match := _PASSWORD_INPUT.search(command):
+            is_piped = match[0].startswith("|")
+            yield command[: match.start()] if is_piped else command[match.end() :]
 
 
 def _words(line: str) -> list[str]:
