@@ -247,7 +247,7 @@ class HardwarePlanner:
             if answer == len(offered):
                 return {}
             chosen_disks.append(offered.pop(answer))
-        return dict(disks.selector_naming("serial", chosen_disks, copied_node.disk))
+        return dict(disks.selector_naming("serial", chosen_disks, desired_disk))
 
     def _choose_system_disk(
         self, record: ServerRecord, copied_node: SiteNode, old_selector: Mapping[str, Any]
@@ -265,14 +265,15 @@ class HardwarePlanner:
             return {**option_selector, **erase_setting}
         if not record.disks and disks.is_generic_selector(copied_node.disk):
             return dict(old_selector)
-        needed_count = len(copied_node.disk.drives) if copied_node.disk else 1
+        model_disk = desired_disk or copied_node.disk
+        needed_count = len(model_disk.drives) if model_disk else 1
         disks_by_kind = _usable_disks_by_kind(record, copied_node, desired_disk, needed_count)
         if not disks_by_kind:
             raise self._no_disk_error(record, needed_count)
         question = "On which disk of {} is the system installed?"
         kind_names = list(disks_by_kind)
         kind = kind_names[self.questions.ask(record, question, kind_names, 0)]
-        selector = disks.parse_selector(kind, copied_node.disk)
+        selector = disks.parse_selector(kind, model_disk)
         if _selector_fits(record, copied_node, Disk.model_validate(selector)):
             return {**selector, **erase_setting}
         with_path = [recorded for recorded in disks_by_kind[kind] if recorded.by_path]
@@ -281,7 +282,7 @@ class HardwarePlanner:
                 f"it has several disks like {kind}, and their places are not known",
                 "add the node to site.yml, without macs:, and name its disk there with serial:",
             )
-        by_path = disks.selector_naming("by_path", with_path[:needed_count], copied_node.disk)
+        by_path = disks.selector_naming("by_path", with_path[:needed_count], model_disk)
         return {**by_path, **erase_setting}
 
     def _no_disk_error(self, record: ServerRecord, needed_count: int) -> MismatchError:
@@ -331,7 +332,7 @@ def _usable_disks_by_kind(
         named_drives += [drive for drive in disk.drives if not drive.rule]
     by_kind: dict[str, list[RecordedDisk]] = {}
     for recorded in sorted(record.own_disks, key=lambda recorded: recorded.size):
-        is_desired = desired_disk is None or disks.matches_drive(recorded, desired_disk)
+        is_desired = desired_disk is None or disks.matches_any(recorded, desired_disk.drives)
         is_free = not disks.matches_any(recorded, named_drives)
         if recorded.size > _min_system_disk_size(node) and is_desired and is_free:
             by_kind.setdefault(disks.type_and_size(recorded), []).append(recorded)

@@ -415,3 +415,19 @@ def test_no_node_gets_address_of_bmc_in_site_file(admin: Admin) -> None:
 def test_existing_node_with_address_of_a_bmc_is_reported(admin: Admin) -> None:
     output = admin.add_servers([server_record(1) | {"board": "10.20.0.21"}])
     assert "10.20.0.21 of node1 is also the address of a BMC" in output
+
+
+@pytest.mark.parametrize(("serials", "shared"), [("AB", ""), ("ABC", ""), ("AB", BEHIND_EXPANDER)])
+def test_mirror_option_gives_a_mirror_beside_a_node_with_one_disk(
+    admin: Admin, serials: str, shared: str
+) -> None:
+    disks = [disk_record(serial, shared=shared) for serial in serials]
+    admin.add_servers([server_record(1, *disks)], "--disk", "mirror ssd 480GB")
+    disk = admin.nodes["node2"].disk
+    assert (disk.raid, len(disk.drives)) == (1, 2)
+
+
+@pytest.mark.parametrize("disks", ["ssd 480GB", "pci-0000:18:00.0-A pci-0000:18:00.0-B"])
+def test_mirror_option_is_refused_for_a_server_with_one_disk(admin: Admin, disks: str) -> None:
+    server = server_record(1, disk_record("A"))
+    assert "no 2 equal disks" in admin.expect_refusal([server], "--disk", f"mirror {disks}")
