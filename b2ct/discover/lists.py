@@ -45,7 +45,7 @@ _STATUS_HEADER: Final = re.compile(
 )
 _RETIRED_STATUS: Final = re.compile(
     r"(decommission(ing|ed)|retired|disposed|scrapped|sold|out of service"
-    r"|dismesso|ausgemustert|hors service)\b.*|failed|broken|dead|defective|defekt",
+    r"|dismesso|ausgemustert|hors service)(\W+\d.*)?|failed|broken|dead|defective|defekt",
     re.IGNORECASE,
 )
 #: An inventory's words for any server, beside roles such as "switch".

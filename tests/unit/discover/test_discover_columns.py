@@ -275,6 +275,7 @@ def test_struck_out_name_ends_a_server_and_another_cell_counts_as_empty(tmp_path
         ("Stato", "dismesso", 1),
         ("Status", "Sold", 1),
         ("Status", "failed fan replaced", 2),
+        ("Status", "Decommissioning planned 2029", 2),
         ("Backup status", "failed", 2),
     ],
 )
