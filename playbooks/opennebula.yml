@@ -74,12 +74,10 @@
   tasks:
     # The account oneadmin comes with the packages.
     - name: Check whether OpenNebula is new here
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [getent, passwd, oneadmin]
       register: __oneadmin
-      changed_when: false
       failed_when: false
-      check_mode: false
 
     - name: Install on a hypervisor
       ansible.builtin.include_role:

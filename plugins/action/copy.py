@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import stat
 from pathlib import Path
 from typing import Any
 
@@ -27,13 +26,7 @@ class ActionModule(ShellFirstAction, copy.ActionModule):
         """Return "unchanged" if content, owner, group and mode are right; else run ``copy``."""
         if wanted := self._wanted_file():
             path, sha256 = wanted
-            state = self._path_state(path, checksum=True)
-            if (
-                state
-                and stat.S_ISREG(state.mode)
-                and state.sha256 == sha256
-                and state.has_attributes(self._task.args)
-            ):
+            if self._is_right_file(path, 'cat "$file" || echo unreadable', sha256):
                 return {"changed": False, "dest": path}
         return dict(super().run(tmp, task_vars))
 

@@ -12,6 +12,7 @@ from ansible.plugins.action import ActionBase
 PROGRAM = "/usr/libexec/b2ct/network-transaction"
 #: A connection that breaks while the network changes must fail soon.
 _SSH_OPTIONS = "-o ControlPath=none -o ServerAliveInterval=3 -o ServerAliveCountMax=2"
+_PAUSE_S = 0.25
 _CONNECT_TIMEOUT_S = 5
 #: Ansible applies the same timeout to sudo. A host that misses it there is reachable, only busy.
 _SUDO_TIMEOUT_MESSAGE = "waiting for privilege escalation"
@@ -70,7 +71,7 @@ class ActionModule(ActionBase):
             last_error = state
             if state in {f"undone {id}", f"confirmed {id}"}:
                 break
-            time.sleep(1)
+            time.sleep(_PAUSE_S)
         message = f"the change is not {expect}: {last_error}"
         return {**result, "failed": True, "msg": message, "last_error": last_error}
 

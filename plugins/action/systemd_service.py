@@ -14,6 +14,7 @@ _LOADED = ("show --value --property=LoadState", "loaded")
 _SETTLED = {
     ("enabled", True): ("is-enabled", "enabled"),
     ("enabled", False): ("is-enabled", "disabled"),
+    ("masked", False): _LOADED,
     ("state", "started"): (_SHOW_STATES, "loaded\nactive"),
     ("state", "stopped"): (_SHOW_STATES, "loaded\ninactive"),
 }

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import stat
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -18,9 +19,10 @@ ATTRIBUTES = frozenset({"owner", "group", "mode"})
 #: An absolute path, or one below a user's home. Modules would also expand variables.
 _PLAIN_PATH = re.compile(r"(?P<home>~[a-z_][\w.-]*/|(?=/))(?P<rest>[^$\n]*)")
 _STATE_SCRIPT = (
-    "LC_ALL=C stat {follow} --format 'b2ct-state %f %u %U %g %G' -- {path} 2>&1"
-    " && if {checksum} && test -f {path}; then sha256sum <{path}; fi"
+    "export LC_ALL=C; file={path};"
+    " stat {follow} --format 'b2ct-state %f %u %U %g %G' -- \"$file\" 2>&1"
 )
+_CHECKSUM_SCRIPT = ' && if test -f "$file"; then {{ {read}; }} | sha256sum; fi'
 _STATE_OUTPUT = re.compile(
     r"^b2ct-state (?P<mode>\w+) (?P<uid>\d+) (?P<user>\S+) (?P<gid>\d+) (?P<group>\S+)\r?$"
     r"(?:\n(?P<sha256>[0-9a-f]{64}) )?",
@@ -63,17 +65,22 @@ class ShellFirstAction(ActionBase):
         return "." not in self._task.action
 
     def _path_state(
-        self, path: object, *, follow: bool = False, checksum: bool = False
+        self, path: object, *, follow: bool = False, read: str = ""
     ) -> PathState | None:
-        """Return what is at a path, or None if the shell cannot tell."""
+        """Return what is at a path, or None if the shell cannot tell.
+
+        ``read`` is a shell command that prints a part of the regular file ``$file``. Only the
+        checksum of that part leaves the host, because the file may hold secrets.
+        """
         plain_path = _PLAIN_PATH.fullmatch(path) if isinstance(path, str) else None
         if not plain_path or self._has_short_name:
             return None
         script = _STATE_SCRIPT.format(
             path=plain_path["home"] + shlex.quote(plain_path["rest"]),
             follow="--dereference" if follow else "",
-            checksum="true" if checksum else "false",
         )
+        if read:
+            script += _CHECKSUM_SCRIPT.format(read=read)
         output = self._low_level_execute_command(script)["stdout"]
         if _ABSENT_OUTPUT.search(output):
             return PathState()
@@ -83,6 +90,16 @@ class ShellFirstAction(ActionBase):
         owner = (fields["uid"], fields["user"])
         group = (fields["gid"], fields["group"])
         return PathState(int(fields["mode"], 16), owner, group, fields["sha256"] or "")
+
+    def _is_right_file(self, path: object, read: str, sha256: str) -> bool:
+        """Return whether a file has the task's attributes, and ``read`` prints what it should."""
+        state = self._path_state(path, read=read)
+        return bool(
+            state
+            and stat.S_ISREG(state.mode)
+            and state.sha256 == sha256
+            and state.has_attributes(self._task.args)
+        )
 
     def _run_builtin(self, module: str, task_vars: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Run one of Ansible's modules with the task's arguments."""

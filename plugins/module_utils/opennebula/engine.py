@@ -59,7 +59,7 @@ WAIT_OPTIONS: dict[str, Any] = {
 #: The option of the modules that refer to other objects by name.
 OWNERS_OPTION: dict[str, Any] = {"owners": {"type": "dict", "default": {}}}
 _MAX_ROUNDS = 4
-_MAX_PAUSE_S = 1.0
+_MAX_PAUSE_S = 0.25
 _DELETE_TIMEOUT_S = 30
 
 

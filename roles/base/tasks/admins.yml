@@ -53,7 +53,7 @@
   failed_when: __base_keys is failed and not ansible_check_mode
 
 - name: Add the admins' authorized keys
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: ~{{ item.0.name }}/.ssh/authorized_keys
     line: "{{ item.1 }}"
     create: true

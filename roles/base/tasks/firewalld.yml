@@ -22,7 +22,7 @@
   notify: Reload firewalld
 
 - name: Set the zone as the default
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/firewalld/firewalld.conf
     regexp: ^DefaultZone=
     line: DefaultZone=b2ct
@@ -31,7 +31,7 @@
 
 # The filter would drop the VMs' IPv6 packets, for which this node has no route (firewalld issue 1235).
 - name: Switch off firewalld's reverse path filter for bridged VMs
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/firewalld/firewalld.conf
     regexp: ^IPv6_rpfilter=
     line: IPv6_rpfilter=no

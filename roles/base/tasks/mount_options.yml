@@ -1,10 +1,8 @@
 ---
 - name: Read the options in fstab of {{ __base_mount.key }}
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [findmnt, --fstab, --tab-file, "{{ __base_fstab }}", --noheadings, --output, OPTIONS, --mountpoint, "{{ __base_mount.key }}"]
   register: __base_mounted
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: false  # a server that b2ct has not installed may lack the volume; b2ct verify reports that
 
 - name: Add the missing options

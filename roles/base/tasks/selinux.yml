@@ -1,18 +1,16 @@
 ---
 - name: Read SELinux's mode
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cat, /sys/fs/selinux/enforce]
   register: __base_selinux_mode
-  changed_when: false  # read-only
   failed_when: false  # SELinux is disabled or absent
-  check_mode: false
 
 # A system that has run without SELinux lacks its labels, and would not boot while enforcing.
 - name: Set the mode where SELinux is enabled
   when: __base_selinux_mode.rc == 0
   block:
     - name: Set SELinux's mode for the next boot
-      ansible.builtin.lineinfile:
+      b2ct.cloud.lineinfile:
         path: /etc/selinux/config
         regexp: ^\s*SELINUX\s*=
         line: SELINUX={{ base_selinux }}

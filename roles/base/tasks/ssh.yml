@@ -49,10 +49,8 @@
       notify: Reload sshd
 
     - name: Check sshd's whole configuration
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [/usr/sbin/sshd, -t]
-      changed_when: false
-      check_mode: false
 
   rescue:
     - name: Restore the former drop-in

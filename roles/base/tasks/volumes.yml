@@ -1,11 +1,9 @@
 ---
 # The installer follows these volume group tags, whichever site.yml its USB key or ISO was built from.
 - name: Read the volumes and tags of the installation
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [lvs, --noheadings, --separator, ",", --options, "vg_name,lv_name,vg_tags", --select, "vg_name=~'^b2ct(_|$)'"]
   register: __base_volumes
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: false  # a server that b2ct has not installed has no such group, or no LVM; b2ct verify reports kept volumes there
 
 - name: Set the tags of each volume group

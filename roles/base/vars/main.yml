@@ -1,4 +1,5 @@
 ---
+__base_early_packages: []
 __base_sysctl_hardening:
   fs.protected_fifos: 1
   fs.protected_hardlinks: 1

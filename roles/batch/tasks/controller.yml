@@ -6,13 +6,11 @@
     state: started
 
 - name: Find the partitions of current and former clouds
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -nE, 's/^PartitionName=(\S+) .*MaxNodes=1 .*/\1/p', /etc/slurm/slurm.conf]
   register: __batch_known_clouds
-  changed_when: false
   # A new controller has no such file.
   failed_when: __batch_known_clouds.rc not in [0, 2]
-  check_mode: false
 
 - name: Configure Slurm
   b2ct.cloud.config_file:

@@ -1,15 +1,13 @@
 ---
 # Before anything is written: a wrong key must not replace one that works.
 - name: Log in to the cluster, and list the pools
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: >-
       {{ ['sh', '-c', lookup('ansible.builtin.file', 'try-login'), 'try-login']
          + [ceph_client_monitors | join(','), ceph_client_user, ceph_client_fsid] + ceph_client_pools }}
     stdin: "{{ ceph_client_key }}"
   register: __ceph_client_login
-  changed_when: false  # read-only
   failed_when: false  # the next task reports the error
-  check_mode: false
   no_log: "{{ ceph_client_secure_logging }}"
 
 - name: Refuse settings that the cluster does not accept

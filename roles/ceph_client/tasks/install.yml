@@ -24,10 +24,8 @@
     name: "{{ __ceph_client_packages }}"
 
 - name: Look for oneadmin, libvirt and the client
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -c, "id oneadmin && command -v virsh && command -v rbd"]
   register: __ceph_client_ready
-  changed_when: false  # read-only
-  check_mode: false
   # In check mode on a new node, nothing has been installed.
   failed_when: __ceph_client_ready.rc != 0 and not ansible_check_mode

@@ -1,11 +1,9 @@
 ---
 - name: Check whether dlm can ask Pacemaker about fenced members
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -s]
     stdin: "{{ lookup('ansible.builtin.file', 'fence-library.sh') }}"
   register: __cluster_fence_library
-  changed_when: false  # read-only
-  check_mode: false
 
 - name: Give Pacemaker's library the name that dlm expects
   ansible.builtin.file:

@@ -32,7 +32,7 @@
         state: present
 
     - name: Take SCTP off the blacklist
-      ansible.builtin.lineinfile:
+      b2ct.cloud.lineinfile:
         path: /etc/modprobe.d/sctp-blacklist.conf
         regexp: '^blacklist\s+sctp$'
         state: absent

@@ -1,10 +1,8 @@
 ---
 - name: Read Pacemaker's current dlm resource
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cibadmin, --query, --xpath, "//primitive[@id='dlm']"]
   register: __cluster_dlm
-  changed_when: false  # read-only
-  check_mode: false
   # 105: Pacemaker has no dlm resource yet.
   failed_when: __cluster_dlm.rc not in [0, 105] and not ansible_check_mode
   # systemd reports Pacemaker as started before its daemons answer.

@@ -2,11 +2,9 @@
 - name: Ask dnf
   block:
     - name: List the disabled repositories
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [dnf, -q, repolist, --disabled]
       register: __dnf_repositories_disabled
-      changed_when: false  # read-only
-      check_mode: false
   rescue:
     - name: Refuse a host without a working dnf
       ansible.builtin.fail:

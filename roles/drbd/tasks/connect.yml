@@ -2,15 +2,13 @@
 - name: Adjust the running volumes
   block:
     - name: Compare the running volumes with their configuration
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [drbdadm, --dry-run, adjust, "{{ item.name }}"]
       loop: "{{ drbd_resources }}"
       loop_control:
         label: "{{ item.name }}"
       register: __drbd_differs
-      changed_when: false  # a dry run
       failed_when: __drbd_differs.rc != 0 and not ansible_check_mode
-      check_mode: false
       no_log: "{{ drbd_secure_logging }}"
 
     - name: Apply the configuration

@@ -2,13 +2,11 @@
 # A copy whose synchronization was interrupted is inconsistent as well, and may be the last one of the data. DRBD writes the
 # generation 4 (UUID_JUST_CREATED) into new metadata only, and replaces it as soon as data are written.
 - name: Read the generation of both nodes' data
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [drbdadm, get-gi, "{{ __drbd_new.item.name }}"]
   loop: "{{ drbd_nodes | map(attribute='host') }}"
   delegate_to: "{{ item }}"
   register: __drbd_generations
-  changed_when: false  # read-only
-  check_mode: false
   when: not __drbd_begun
 
 - name: Refuse to format a copy that has held data

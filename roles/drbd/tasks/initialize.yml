@@ -1,7 +1,7 @@
 ---
 # Read from DRBD, not from the volume below it: the kernel's cache may still show the volume's former contents.
 - name: Wait for the state of the other node's copy
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [drbdadm, dstate, "{{ item.name }}"]
   loop: "{{ __drbd_resources }}"
   loop_control:
@@ -10,11 +10,9 @@
   until: __drbd_states.stdout is not search('Inconsistent/DUnknown')
   retries: 60
   delay: 2
-  changed_when: false  # read-only
   failed_when: >-
     not ansible_check_mode
     and (__drbd_states.rc | default(1) != 0 or __drbd_states.stdout is search('Inconsistent/DUnknown'))
-  check_mode: false
 
 # An earlier run may have been killed after this copy became the primary one. Only this mark makes a later run format it.
 - name: Find volumes that an earlier run initialized but did not format

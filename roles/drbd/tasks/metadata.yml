@@ -1,13 +1,11 @@
 ---
 - name: Read the signatures on the volumes
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [wipefs, --noheadings, --output, "TYPE,UUID", "{{ item.disk }}"]
   loop: "{{ drbd_resources }}"
   loop_control:
     label: "{{ item.name }}"
   register: __drbd_held
-  changed_when: false  # without --all it only looks
-  check_mode: false
 
 - name: Compute a checksum of contents without a UUID
   ansible.builtin.shell:

@@ -19,12 +19,10 @@
     mode: "0700"
 
 - name: Read the secret if this node has it
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cat, "{{ __drbd_secret }}"]
   register: __drbd_read
-  changed_when: false  # read-only
   failed_when: false  # a new node has none
-  check_mode: false
   no_log: "{{ drbd_secure_logging }}"
 
 - name: Refuse to make a secret while the other node may have one

@@ -1,11 +1,9 @@
 ---
 - name: Examine the PCI devices
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ [ansible_facts['python']['executable'], '-I', '-'] + __hardware_options }}"
     stdin: "{{ lookup('b2ct.cloud.node_script', 'passthrough') }}"
   register: __hardware_examined
-  changed_when: false
-  check_mode: false
 
 - name: Refuse to pass through a device that the node needs
   ansible.builtin.fail:

@@ -35,12 +35,10 @@
   register: __idle_units
 
 - name: Check whether oned runs here
-  ansible.builtin.command: # noqa: command-instead-of-module
+  b2ct.cloud.query: # noqa: command-instead-of-module
     argv: [systemctl, is-active, opennebula]
   register: __idle_oned
-  changed_when: false
   failed_when: false
-  check_mode: false
 
 - name: Start the timer together with oned
   b2ct.cloud.systemd_service:

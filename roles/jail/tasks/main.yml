@@ -12,10 +12,8 @@
 
 # The front-end's copy goes to new hypervisors, and to all with onehost sync.
 - name: Find the hooks of the network drivers
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['sh', '-c', 'for one; do test ! -d $one/pre.d || echo $one/pre.d; done', 'sh'] + __jail_folders }}"
-  changed_when: false
-  check_mode: false
   register: __jail_hooks
 
 - name: Add the hook that blocks a VM's NICs

@@ -15,17 +15,15 @@
   when: known_hosts_peers is not subset(__known_hosts_lines)
 
 - name: Read the known keys of unreachable nodes
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -n, "/{{ __known_hosts_marker }}/,/{{ __known_hosts_marker }}/p", /etc/ssh/ssh_known_hosts]
   register: __known_hosts_before
-  changed_when: false
-  check_mode: false
   # 2: there is no such file yet.
   failed_when: __known_hosts_before.rc not in [0, 2]
   when: none in __known_hosts_lines.values()
 
 - name: Add the nodes' host keys to known_hosts
-  ansible.builtin.blockinfile:
+  b2ct.cloud.blockinfile:
     path: /etc/ssh/ssh_known_hosts
     create: true
     owner: root

@@ -31,12 +31,10 @@
   when: lvs_director
 
 - name: Check whether the kernel has LVS
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['modprobe', '--dry-run', '--all'] + __lvs_modules }}"
   register: __lvs_modprobe
-  changed_when: false  # read-only
   failed_when: false  # checked below
-  check_mode: false
   when: lvs_director
 
 - name: Refuse a kernel without LVS

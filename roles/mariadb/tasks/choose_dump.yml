@@ -10,13 +10,11 @@
   when: not __mariadb_dump.stat.isreg | default(false)
   block:
     - name: Read the dumps
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [python3, -I, "-", "{{ mariadb_backup_folder }}"]
         stdin: "{{ lookup('b2ct.cloud.node_script', 'database_dumps') }}"
       register: __mariadb_dumps
-      changed_when: false  # read-only
       failed_when: false  # a missing folder has no dumps
-      check_mode: false
 
     - name: Ask for the name of a dump
       ansible.builtin.fail:

@@ -5,21 +5,17 @@
       b2ct_galera: "{{ lookup('ansible.builtin.file', 'b2ct_galera.cil') }}"
 
 - name: Check whether this server is in the cluster
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ __mariadb_client }}"
     stdin: SHOW STATUS WHERE Variable_name = 'wsrep_cluster_status' AND Value = 'Primary';
   register: __mariadb_status
-  changed_when: false  # read-only
   failed_when: false  # a server that does not run is not in it
-  check_mode: false
 
 - name: Read the saved state of the cluster
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -n, "s/^uuid: *//p", "{{ __mariadb_data }}/grastate.dat"]
   register: __mariadb_grastate
-  changed_when: false  # read-only
   failed_when: false  # without the file it was never in a cluster
-  check_mode: false
 
 - name: Set facts about this server's state
   ansible.builtin.set_fact:

@@ -1,12 +1,10 @@
 ---
 # Each query returns the statements that are still needed; when it returns none, nothing changes.
 - name: Find anonymous accounts and test databases
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ __mariadb_client }}"
     stdin: "{{ lookup('ansible.builtin.file', 'secure.sql') }}"
   register: __mariadb_open
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: __mariadb_open.rc != 0 and not ansible_check_mode
 
 - name: Remove anonymous accounts and test databases
@@ -19,12 +17,10 @@
 - name: Set up OpenNebula's database and account
   block:
     - name: Compare OpenNebula's database and account with the settings
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: "{{ __mariadb_client }}"
         stdin: "{{ lookup('ansible.builtin.template', 'database.sql.j2') }}"
       register: __mariadb_lacks
-      changed_when: false  # read-only
-      check_mode: false
       failed_when: __mariadb_lacks.rc != 0 and not ansible_check_mode
       no_log: "{{ mariadb_secure_logging }}"
 

@@ -5,12 +5,10 @@
   block:
     # After an interrupted conversion, a stopped server would wait for a cluster. That run has made the dump.
     - name: Check whether the server is configured for Galera
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [grep, --quiet, --no-messages, ^wsrep-on, "{{ __mariadb_configuration }}"]
       register: __mariadb_converted
-      changed_when: false  # read-only
       failed_when: false  # an adopted server has no such file
-      check_mode: false
 
     - name: Install the backup program
       ansible.builtin.import_tasks: backup_programs.yml

@@ -1,11 +1,9 @@
 ---
 - name: Check whether the replicated volume is mounted here
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [mountpoint, "{{ __mariadb_data }}"]
   register: __mariadb_mounted
-  changed_when: false  # read-only
   failed_when: false  # the peer may have mounted it
-  check_mode: false
 
 - name: Set whether the data are on this node
   ansible.builtin.set_fact:

@@ -2,12 +2,10 @@
 # A server that joins a Galera cluster loses its data to the state transfer. These checks come before any node is configured,
 # because a server with Galera in its configuration would join at its next start.
 - name: Find out which data this node has
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -s, "{{ __mariadb_program }}", "{{ __mariadb_data }}", "{{ mariadb_database }}"]
     stdin: "{{ lookup('ansible.builtin.file', 'data.sh') }}"
   register: __mariadb_probe
-  changed_when: false  # read-only
-  check_mode: false
 
 - name: Set a fact about this node's data
   ansible.builtin.set_fact:

@@ -25,12 +25,10 @@
     mode: "0600"
 
 - name: Check whether nginx can pass through oneadmin's home
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [runuser, -u, "{{ __marketplace_nginx_user }}", --, test, -x, /var/lib/one]
   register: __marketplace_reachable
-  changed_when: false
   failed_when: false
-  check_mode: false
 
 - name: Let nginx pass through oneadmin's home
   ansible.builtin.command:

@@ -1,10 +1,8 @@
 ---
 - name: List the units of services that are switched off
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['systemctl', 'list-unit-files', '--no-legend', '--plain'] + __monitoring_disabled_units }}"
   register: __monitoring_units
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: false  # it fails when no unit exists
 
 - name: Stop monitoring services that are switched off

@@ -23,8 +23,6 @@
 
 # Without a path, findmnt touches no mount point, and so waits for no server.
 - name: List what is mounted
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [findmnt, --raw, --noheadings, --output, "TARGET,FSTYPE,SOURCE"]
   register: __nfs_client_listed
-  changed_when: false  # read-only
-  check_mode: false

@@ -1,10 +1,8 @@
 ---
 - name: Get the name of the units
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [systemd-escape, --path, "{{ __nfs_client_mount.path }}"]
   register: __nfs_client_escaped
-  changed_when: false  # read-only
-  check_mode: false
 
 - name: Refuse to hide another file system
   ansible.builtin.fail:
@@ -18,11 +16,9 @@
   block:
     # OpenNebula's drivers write .monitor again when they need it.
     - name: Look for files that the mount would hide
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [sh, -c, 'test ! -e "$0" || find "$0" ! -type d ! -name .monitor -print -quit', "{{ __nfs_client_mount.path }}"]
       register: __nfs_client_hidden
-      changed_when: false  # read-only
-      check_mode: false
 
     - name: Refuse to hide files
       ansible.builtin.fail:

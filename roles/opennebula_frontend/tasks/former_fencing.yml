@@ -1,7 +1,7 @@
 ---
 # Earlier releases wrote the rules into b2ct-fence, which may be the file of an admin named fence.
 - name: Remove the hook's rules for sudo that are no longer needed
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/sudoers.d/{{ item }}
     regexp: "^oneadmin .* /usr/local/sbin/b2ct-fence "
     state: absent

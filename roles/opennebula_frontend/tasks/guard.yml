@@ -84,7 +84,7 @@
   notify: Restart {{ item.unit }}
 
 - name: Route the services' API calls through the guard
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/one/{{ item.file }}
     regexp: ^{{ key }}\s*:(\s|$)
     line: "{{ key }}: {{ __opennebula_frontend_guard }}{{ (item.unit in __opennebula_frontend_relaying) | ternary('/relayed', '') }}"
@@ -111,11 +111,9 @@
   when: not (ansible_check_mode and __opennebula_frontend_guard_units is changed)
 
 - name: Check whether the guard's newest socket is open
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [ss, --no-header, --listening, --tcp, --numeric, src, "{{ __opennebula_frontend_restores | urlsplit('netloc') }}"]
   register: __opennebula_frontend_newest_socket
-  changed_when: false
-  check_mode: false
 
 # Earlier releases had fewer sockets. Restarting the socket unit also restarts the guard.
 - name: Open the guard's newest socket

@@ -1,22 +1,18 @@
 ---
 # Debian 13's ping has no capability, and a minimal system allows no group to open ICMP sockets.
 - name: Try ping as oneadmin
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [runuser, -u, oneadmin, --, ping, -c1, -W3, 127.0.0.1]
   register: __opennebula_frontend_pinged
-  changed_when: false  # read-only
   failed_when: false  # the next tasks repair it
-  check_mode: false
 
 - name: Allow ICMP sockets for the group oneadmin
   when: __opennebula_frontend_pinged.rc == 2  # 1 means no answer
   block:
     - name: Read the group's ID
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [id, --group, oneadmin]
       register: __opennebula_frontend_gid
-      changed_when: false  # read-only
-      check_mode: false
 
     # A wider range in the distribution's 50-default.conf takes precedence.
     - name: Allow ICMP sockets at boot

@@ -1,6 +1,6 @@
 ---
 - name: Bind each service to loopback
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/one/{{ item.file }}
     regexp: ^{{ item.section | ternary('( +)', '') }}{{ item.key }}\s*:(\s|$)
     # The package indents by two blanks, and onecfg by four.
@@ -20,7 +20,7 @@
 
 # Only the package's empty list is replaced: one that an admin has filled stays.
 - name: Limit what guests can do through OneGate
-  ansible.builtin.replace:
+  b2ct.cloud.replace:
     path: /etc/one/onegate-server.conf
     regexp: ^:restricted_actions:[ \t]*$(?!(\n[ \t]*(#.*)?)*\n[ \t]*[-\[])
     replace: ":restricted_actions: [{{ __opennebula_frontend_gate_refused | join(', ') }}]"
@@ -32,7 +32,7 @@
 
 # Sunstone sends browsers there for consoles; the package says localhost.
 - name: Tell Sunstone the public address of FireEdge
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/one/sunstone-server.conf
     regexp: "^:public_fireedge_endpoint:"
     line: ":public_fireedge_endpoint: {{ __opennebula_frontend_url }}"

@@ -56,18 +56,16 @@
 
 # If the key has a passphrase (the admin adds it to the agent), the public key can only be read from the .pub file.
 - name: Read oneadmin's public key
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -c, 'ssh-keygen -y -P "" -f "$0" || cat "$0.pub"', /var/lib/one/.ssh/id_rsa]
   register: __opennebula_frontend_key
-  changed_when: false  # read-only
-  check_mode: false
   # In check mode, a missing key was not generated.
   failed_when: __opennebula_frontend_key.rc != 0 and not ansible_check_mode
   when: __opennebula_frontend_installed.stat.exists
 
 # The drivers copy an image over ssh from the front-end, also when they run on it.
 - name: Authorize oneadmin's own key
-  ansible.builtin.blockinfile:
+  b2ct.cloud.blockinfile:
     path: /var/lib/one/.ssh/authorized_keys
     create: true
     owner: oneadmin
@@ -80,7 +78,7 @@
 
 # The package authorizes the first key outside of b2ct's blocks, where it would stay valid after it was replaced.
 - name: Remove other copies of this node's key  # noqa: no-handler
-  ansible.builtin.replace:
+  b2ct.cloud.replace:
     path: /var/lib/one/.ssh/authorized_keys
     regexp: ^ssh-rsa \S+ oneadmin@{{ ansible_facts['hostname'] | regex_escape }}(\.\S+)?\n(?!(ssh-.*\n)*\# END b2ct)
     owner: oneadmin

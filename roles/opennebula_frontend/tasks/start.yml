@@ -18,11 +18,9 @@
 # Handlers restart only services that already run: the others read their new configuration when they start below. A second start of
 # oned takes a minute, and interrupts the initialization of the first one.
 - name: List the running services
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['systemctl', 'is-active'] + __opennebula_frontend_managed }}"
   register: __opennebula_frontend_states
-  changed_when: false
-  check_mode: false
   # 3 and 4: one of them does not run, or does not exist.
   failed_when: __opennebula_frontend_states.rc not in [0, 3, 4]
 

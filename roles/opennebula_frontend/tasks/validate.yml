@@ -44,11 +44,9 @@
   register: __opennebula_frontend_bootstrapped
 
 - name: Read which database oned uses
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -nE, '/^[[:space:]]*DB[[:space:]]*=/,/\]/s/.*BACKEND[[:space:]]*=[[:space:]]*"?([a-z]+).*/\1/p', /etc/one/oned.conf]
   register: __opennebula_frontend_db_now
-  changed_when: false
-  check_mode: false
   when: __opennebula_frontend_bootstrapped.stat.exists
 
 - name: Refuse another database after the first start

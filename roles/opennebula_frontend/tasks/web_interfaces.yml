@@ -9,7 +9,7 @@
 
 # Only the package's value is replaced: a folder that an admin has chosen stays.
 - name: Send uploads to the volume of the datastores
-  ansible.builtin.replace:
+  b2ct.cloud.replace:
     path: /etc/one/{{ item.item.file }}
     regexp: ^(:?tmpdir:)[ \t]*(['"]?)/var/tmp\2[ \t]*$
     replace: \1 /run/b2ct-uploads/folder
@@ -27,7 +27,7 @@
 
 # For these buttons, FireEdge runs onevm and onemarketapp without the user's token. It rereads the views at each login.
 - name: Switch off the buttons that would need oneadmin's credentials
-  ansible.builtin.replace:
+  b2ct.cloud.replace:
     path: "{{ item }}"
     regexp: ^( +(?:save_as_template|create_app_dialog):) true\b
     replace: \1 false

@@ -9,11 +9,9 @@
 
 # libvirt gives these passwords to consoles that have none of their own. Nobody is told them, so such a console is locked.
 - name: Look for the passwords of consoles without their own
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, --quiet, --regexp-extended, 's/^\s*(vnc|spice)_password\s*=.*/\1/p', /etc/libvirt/qemu.conf]
   register: __opennebula_node_locked_consoles
-  changed_when: false
-  check_mode: false
 
 - name: Lock consoles that have no password
   ansible.builtin.lineinfile:

@@ -39,7 +39,7 @@
   when: not opennebula_node_image_cache and opennebula_node_datastore_folders | length > 0
 
 - name: Let VMs use the datastores under AppArmor
-  ansible.builtin.blockinfile:
+  b2ct.cloud.blockinfile:
     path: "{{ __opennebula_node_apparmor_file }}"
     create: true
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Run VMs as oneadmin, and set the migration ports
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/libvirt/qemu.conf
     regexp: ^#?\s*{{ item.key }}\s*=
     line: "{{ item.key }} = {{ item.value }}"
@@ -15,7 +15,7 @@
 # libvirt refuses to migrate between hosts with the same UUID. It takes the UUID from the firmware, but some mainboards all report the
 # same one, and cloned systems share their machine-id. A new UUID does not affect running VMs.
 - name: Derive libvirt's host UUID from the node's name
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: "{{ item }}"
     regexp: ^\s*host_uuid\s*=
     line: host_uuid = "{{ inventory_hostname | ansible.builtin.to_uuid }}"
@@ -28,7 +28,7 @@
 
 # The trailing comment marks b2ct's line, so that an admin's own line is kept.
 - name: Switch AppArmor's confinement of VMs on or off
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: /etc/libvirt/qemu.conf
     line: 'security_driver = "none" # b2ct: opennebula_node_apparmor'
     state: "{{ opennebula_node_apparmor | ternary('absent', 'present') }}"
@@ -36,11 +36,9 @@
   notify: Restart libvirt
 
 - name: List libvirt's modular daemons
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [systemctl, list-unit-files, --no-legend, --no-pager, "virt*d*"]
   register: __opennebula_node_unit_files
-  changed_when: false
-  check_mode: false
   # 1: there are none.
   failed_when: __opennebula_node_unit_files.rc > 1
 
@@ -50,7 +48,7 @@
 
 # By default libvirtd exits after two idle minutes, and OpenNebula's probes keep restarting it.
 - name: Keep libvirtd running when it is idle
-  ansible.builtin.blockinfile:
+  b2ct.cloud.blockinfile:
     path: /etc/systemd/system/libvirtd.service.d/b2ct.conf
     create: true
     owner: root
@@ -64,7 +62,7 @@
   notify: Restart libvirt
 
 - name: Remove the distribution's own idle timeout
-  ansible.builtin.lineinfile:
+  b2ct.cloud.lineinfile:
     path: "{{ __opennebula_node_arguments_file }}"
     regexp: ^LIBVIRTD_ARGS="--timeout \d+"$
     state: absent
@@ -73,7 +71,7 @@
 
 # A package of OpenNebula that has switched to the modular daemons may have masked it.
 - name: Start libvirt and enable it at boot
-  ansible.builtin.systemd_service:
+  b2ct.cloud.systemd_service:
     name: "{{ item }}"
     masked: false
     enabled: true

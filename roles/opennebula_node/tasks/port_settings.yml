@@ -1,21 +1,17 @@
 ---
 - name: Look up the addresses of the other nodes
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['getent', 'ahosts', inventory_hostname] + __opennebula_node_peers }}"
   register: __opennebula_node_lookup
-  changed_when: false
-  check_mode: false
   # 2: a name is unknown.
   failed_when: __opennebula_node_lookup.rc not in [0, 2]
   when: opennebula_node_addresses | length == 0
 
 # A host's own name often stands for a loopback address.
 - name: List this node's own addresses
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [hostname, --all-ip-addresses]
   register: __opennebula_node_own
-  changed_when: false
-  check_mode: false
   when: opennebula_node_addresses | length == 0
 
 - name: Tell the port filter the site's addresses

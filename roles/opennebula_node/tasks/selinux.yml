@@ -1,11 +1,9 @@
 ---
 # A datastore's directory may be a symlink to any NFS mount.
 - name: Look for NFS mounts
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [findmnt, --list, --noheadings, --types, "nfs,nfs4"]
   register: __opennebula_node_nfs_mounts
-  changed_when: false
-  check_mode: false
   # 1: there are none. Without --list, findmnt exits with 0 even then.
   failed_when: __opennebula_node_nfs_mounts.rc > 1
 

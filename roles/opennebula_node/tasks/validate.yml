@@ -1,10 +1,8 @@
 ---
 - name: Check whether the CPU supports virtualization
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [grep, -cwE, 'vmx|svm', /proc/cpuinfo]
   register: __opennebula_node_cpu
-  changed_when: false
-  check_mode: false
   failed_when: __opennebula_node_cpu.rc > 1
 
 - name: Refuse a CPU without virtualization

@@ -1,13 +1,11 @@
 ---
 - name: Refuse NICs that support too few virtual functions
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cat, "/sys/class/net/{{ item.device }}/device/sriov_totalvfs"]
   loop: "{{ opennebula_node_virtual_functions }}"
   loop_control:
     label: "{{ item.device }}"
   register: __opennebula_node_totals
-  changed_when: false
-  check_mode: false
   failed_when: __opennebula_node_totals.rc != 0 or __opennebula_node_totals.stdout | int < item.count
 
 - name: Write the unit that creates virtual functions

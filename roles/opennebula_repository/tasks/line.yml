@@ -10,15 +10,13 @@
   block:
     # A new node has no packages, and must get those of the control nodes.
     - name: Check the installed version on this node and the control nodes
-      ansible.builtin.command:
+      b2ct.cloud.query:
         argv: [sh, -c, "{{ lookup('ansible.builtin.file', 'installed.sh') }}", installed.sh, "{{ __opennebula_repository_line }}", alone]
       loop: >-
         {{ ([inventory_hostname] + opennebula_node_frontends | default([]) + opennebula_frontend_failover_hosts | default([])) | unique }}
       delegate_to: "{{ item }}"
       register: __opennebula_repository_answers
-      changed_when: false  # read-only
       failed_when: false  # the next task reports the error
-      check_mode: false
       ignore_unreachable: true
 
     - name: Refuse another release line, and an unfinished upgrade

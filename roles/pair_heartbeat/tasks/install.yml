@@ -19,7 +19,7 @@
 
 # Heartbeat drops a message that its timer interrupts between two writes, and may then start the services on no node.
 - name: Make Heartbeat's scripts send each message in one write
-  ansible.builtin.replace:
+  b2ct.cloud.replace:
     path: /etc/ha.d/shellfuncs
     regexp: \| cat - >> \$HA_FIFO$
     replace: "| dd bs=64K iflag=fullblock status=none >> $HA_FIFO"

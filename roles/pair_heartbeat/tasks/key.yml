@@ -11,12 +11,10 @@
     fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE pair"
 
 - name: Read the key if this node has it
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -n, "s/^1 sha1 //p", /etc/ha.d/authkeys]
   register: __pair_heartbeat_read
-  changed_when: false  # read-only
   failed_when: false  # a new node has none
-  check_mode: false
   no_log: "{{ pair_heartbeat_secure_logging }}"
 
 - name: Refuse to make a key while the other node may have one

@@ -1,11 +1,9 @@
 ---
 - name: List the units that are enabled at boot
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['systemctl', 'list-unit-files', '--state=enabled', '--plain', '--no-legend'] + pair_heartbeat_units }}"
   register: __pair_heartbeat_enabled
-  changed_when: false  # read-only
   failed_when: false  # none is installed yet
-  check_mode: false
   when: pair_heartbeat_units | length > 0
 
 - name: Disable the units that Heartbeat starts

@@ -1,11 +1,9 @@
 ---
 - name: List the installed units
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ ['systemctl', 'list-unit-files', '--plain', '--no-legend'] + pair_pacemaker_units }}"
   register: __pair_pacemaker_known
-  changed_when: false  # read-only
   failed_when: false  # none is installed yet
-  check_mode: false
   when: pair_pacemaker_units | length > 0
 
 - name: Find the services that are installed, but not set up yet
@@ -15,13 +13,11 @@
   register: __pair_pacemaker_marks
 
 - name: List the units that Pacemaker manages
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cibadmin, --query, --xpath, "//primitive[@class='systemd']"]
   register: __pair_pacemaker_managed
-  changed_when: false  # read-only
   # 105: there are none.
   failed_when: __pair_pacemaker_managed.rc not in [0, 105] and not ansible_check_mode
-  check_mode: false
   when: __pair_pacemaker_unready | length > 0
 
 # A masked unit is listed even without its package. It would fail to start, and move the group.

@@ -1,12 +1,9 @@
 ---
 - name: Look for the arbitrator's CA
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -c, "{{ __qdevice_arbitrator_script }}", arbitrator.sh, has-ca]
-    expand_argument_vars: false
   register: __qdevice_has_ca
-  changed_when: false  # read-only
   failed_when: false
-  check_mode: false
 
 - name: Create the arbitrator's CA
   ansible.builtin.command:
@@ -16,12 +13,10 @@
   when: __qdevice_has_ca.rc != 0
 
 - name: Check whether corosync-qnetd runs and requires TLS
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [corosync-qnetd-tool, -s]
   register: __qdevice_status
-  changed_when: false  # read-only
   failed_when: false
-  check_mode: false
 
 # Nothing else restarts it: half of a cluster would lose its quorum meanwhile.
 - name: Start corosync-qnetd with TLS, and enable it at boot

@@ -6,12 +6,10 @@
 
 # The package would install Corosync, and start it with the distribution's configuration.
 - name: Check that Corosync runs with a quorum device
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sh, -c, corosync-cmapctl -g quorum.device.model]
   register: __qdevice_model
-  changed_when: false  # read-only
   failed_when: false
-  check_mode: false
   when: not __qdevice_is_arbitrator
 
 - name: Report a member that is not ready

@@ -1,10 +1,8 @@
 ---
 - name: Find the root file system that the service uses now
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [sed, -n, 's|^RootDirectory=.*/||p', "{{ __rocci_unit_file }}"]
   register: __rocci_in_use
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: __rocci_in_use.rc not in [0, 2]  # 2: there is no unit yet
   when: rocci_system | length == 0
 

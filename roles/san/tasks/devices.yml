@@ -5,11 +5,9 @@
   register: __san_list
 
 - name: Read LVM's devices file
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [lvmdevices]
   register: __san_listed
-  changed_when: false  # read-only
-  check_mode: false
   when: __san_list.stat.exists
 
 - name: Add the disks to LVM's devices file

@@ -12,11 +12,9 @@
   notify: Reload systemd
 
 - name: Read how Pacemaker mounts the file system now
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [cibadmin, --query, --scope, resources]
   register: __san_configured
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: __san_configured.rc != 0 and not ansible_check_mode
   when: inventory_hostname == __san_first
 
@@ -30,11 +28,9 @@
   when: inventory_hostname == __san_first
 
 - name: Check that the shared file system covers the mount point
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [findmnt, --types, "{{ __san_type }}", --mountpoint, "{{ san_mount }}"]
   register: __san_covered
-  changed_when: false  # read-only
-  check_mode: false
   # 1: it does not.
   failed_when: __san_covered.rc > 1
   when: inventory_hostname == __san_first

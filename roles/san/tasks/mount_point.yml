@@ -1,10 +1,8 @@
 ---
 - name: Inspect the local directory under the mount
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: "{{ __san_mount_point + ['show', san_mount, __san_type] }}"
   register: __san_local
-  changed_when: false  # read-only
-  check_mode: false
 
 # Otherwise a member without the mount would store images and VMs on its own disk.
 - name: Deny OpenNebula access to the local directory

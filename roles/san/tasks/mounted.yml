@@ -1,10 +1,8 @@
 ---
 - name: Check whether the shared file system is mounted
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [findmnt, --types, gfs2, --mountpoint, "{{ san_mount }}"]
   register: __san_mounted
-  changed_when: false
-  check_mode: false
   # 1: it is not.
   failed_when: __san_mounted.rc > 1
   when: san_driver == 'gfs2'

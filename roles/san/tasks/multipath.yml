@@ -1,10 +1,8 @@
 ---
 - name: Check whether multipath detects the grouping of paths, as newer versions do
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [multipath, -t]
   register: __san_built_in
-  changed_when: false  # read-only
-  check_mode: false
   when: __san_ready and 'path_grouping_policy' in san_multipath
 
 - name: Configure multipath

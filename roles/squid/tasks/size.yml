@@ -2,15 +2,13 @@
 # df prints a line for each folder that exists, and an error for those that squid's package will create. The first line is
 # therefore the partition of the cache.
 - name: Measure the partition of the cache
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: >-
       {{ ['df', '--block-size=1', '--output=size,target', __squid_chosen.cache, __squid_chosen.cache | dirname,
           '/var', '/'] }}
   environment:
     LC_ALL: C
   register: __squid_df
-  changed_when: false  # read-only
-  check_mode: false
   failed_when: __squid_df.stdout_lines | length < 2
 
 - name: Refuse a cache that the partition cannot hold

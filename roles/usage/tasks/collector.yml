@@ -1,10 +1,8 @@
 ---
 - name: Check whether oned runs here
-  ansible.builtin.command:  # noqa: command-instead-of-module (the module fails for a unit that is not installed yet)
+  b2ct.cloud.query:  # noqa: command-instead-of-module (the module fails for a unit that is not installed yet)
     argv: [systemctl, is-active, opennebula.service]
   register: __usage_oned
-  check_mode: false
-  changed_when: false
   failed_when: false  # oned does not run on a standby node
 
 - name: Install the usage accounting program

@@ -47,14 +47,12 @@
     - not (ansible_check_mode and __vm_network_gateway_unit is changed)
 
 - name: Find out whether this node forwards packets, although it is not the gateway now
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv:
       - sh
       - -c
       - case $(systemctl is-active b2ct-vm-gateway.service) in inactive | failed) cat /proc/sys/net/ipv4/ip_forward ;; esac
   register: __vm_network_forwarding
-  changed_when: false
-  check_mode: false
   when: not vm_network_start_gateway
 
 - name: Stop forwarding packets

@@ -1,11 +1,9 @@
 ---
 - name: Check whether this node is the gateway now
-  ansible.builtin.command:
+  b2ct.cloud.query:
     argv: [systemctl, is-active, b2ct-vm-gateway.service]
   register: __vpn_gateway
-  changed_when: false
   failed_when: false
-  check_mode: false
 
 - name: Start the tunnel to sites together with the gateway
   b2ct.cloud.systemd_service:

@@ -23,6 +23,12 @@ COPY = {"content": "text\n", "dest": "it", "owner": USER, "group": str(os.getgid
 TEMPLATE = {"src": "text.j2", "dest": "it", "mode": "0640", "validate": "grep -q text %s"}
 FOLDER = {"path": "it", "state": "directory", "owner": USER, "mode": "0750"}
 ABSENT = {"path": "it", "state": "absent"}
+LINE = {"path": "it", "regexp": r"^#?\s*user\s*=", "line": "user = 'a'", "mode": "0640"}
+RIGHT_LINE = f"{RIGHT_FILE}; echo '# user = root' >>it; echo \"user = 'a'\" >>it"
+NO_LINE = {"path": "it", "regexp": r"^te\w+$", "state": "absent"}
+REPLACE = {"path": "it", "regexp": r"^text$(?!\nend)", "replace": "new"}
+BLOCK = {"path": "it", "marker": "# {mark} b2ct", "block": "a\n\n-b\n", "create": True}
+RIGHT_BLOCK = r"printf 'x\n# BEGIN b2ct\na\n\n-b\n# END b2ct\ny\n' >it"
 ODD_NAME = "it 's; `x` *"
 #: By name: the action, its arguments, and the shell command that prepares its folder.
 RIGHT = {
@@ -33,6 +39,11 @@ RIGHT = {
     "template": ("template", TEMPLATE, RIGHT_FILE),
     "folder": ("file", FOLDER, RIGHT_FOLDER),
     "absent": ("file", ABSENT, ":"),
+    "line": ("lineinfile", LINE, RIGHT_LINE),
+    "literal_line": ("lineinfile", {"path": "it", "line": "text"}, RIGHT_FILE),
+    "no_line": ("lineinfile", NO_LINE, "echo context >it"),
+    "no_match": ("replace", REPLACE, f"{RIGHT_FILE}; echo end >>it"),
+    "block": ("blockinfile", BLOCK, RIGHT_BLOCK),
     "exists": ("stat", {"path": "it"}, RIGHT_FILE),
     "missing": ("stat", {"path": "it/below"}, ":"),
     "dangling": ("stat", {"path": "it"}, "ln -s nowhere it"),
@@ -56,6 +67,20 @@ LEFT_TO_ANSIBLE = {
     "link_to_folder": ("file", FOLDER, "mkdir -m 0700 real; ln -s real it"),
     "recursive": ("file", FOLDER | {"recurse": True}, f"{RIGHT_FOLDER}; touch it/below"),
     "dangling_link": ("file", ABSENT, "ln -s nowhere it"),
+    "later_line": ("lineinfile", LINE, f"{RIGHT_LINE}; echo user=b >>it"),
+    "line_in_binary": ("lineinfile", LINE, f"{RIGHT_LINE}; printf '\\0\\377\\nuser=b\\n' >>it"),
+    "line_with_other_mode": ("lineinfile", LINE, f"{RIGHT_LINE}; chmod 0644 it"),
+    "line_without_file": ("lineinfile", LINE, ":"),
+    "part_of_a_line": ("lineinfile", {"path": "it", "line": "tex."}, RIGHT_FILE),
+    "line_to_remove": ("lineinfile", NO_LINE, RIGHT_FILE),
+    "pattern_only_for_python": ("lineinfile", NO_LINE | {"regexp": "(?a)text"}, RIGHT_FILE),
+    "backreference": ("lineinfile", LINE | {"backrefs": True}, RIGHT_LINE),
+    "match_in_a_later_line": ("replace", REPLACE, "echo first >it; echo text >>it; echo x >>it"),
+    "longer_block": ("blockinfile", BLOCK | {"block": "a\n\n-b\nc"}, RIGHT_BLOCK),
+    "shorter_block": ("blockinfile", BLOCK | {"block": "a"}, RIGHT_BLOCK),
+    "empty_block": ("blockinfile", BLOCK | {"block": ""}, RIGHT_BLOCK),
+    "second_end": ("blockinfile", BLOCK, f"{RIGHT_BLOCK}; echo '# END b2ct' >>it"),
+    "new_block": ("blockinfile", BLOCK, ":"),
     "loop_of_links": ("stat", {"path": "it", "follow": True}, "ln -s it it"),
 }
 CASES = RIGHT | LEFT_TO_ANSIBLE
@@ -63,7 +88,8 @@ CASES = RIGHT | LEFT_TO_ANSIBLE
 UNITS = {
     "running": ({"enabled": True, "state": "started", "daemon_reload": False}, "enabled active"),
     "stopped": ({"enabled": False, "state": "stopped"}, "disabled inactive"),
-    "enabled": ({"enabled": True}, "enabled inactive"),
+    "enabled": ({"enabled": True, "masked": False}, "enabled inactive"),
+    "masked": ({"masked": False}, "masked inactive masked"),
     "file_removed": ({"state": "started"}, "not-found active not-found"),
     "file_invalid": ({"enabled": True, "state": "started"}, "enabled active bad-setting"),
     "only_enabled_invalid": ({"enabled": True}, "enabled inactive bad-setting"),
@@ -73,6 +99,16 @@ UNITS = {
     "to_stop": ({"state": "stopped"}, "enabled active"),
     "to_reload": ({"state": "started", "daemon_reload": True}, "enabled active"),
     "to_restart": ({"state": "restarted"}, "enabled active"),
+}
+QUERIES = {
+    "streams": {"argv": ["sh", "-c", "printf 'a\\n\\n b\\n\\n'; echo c >&2; echo $TASK >&2"]},
+    "no_newline": {"argv": ["printf", "%s|", "it's", "$HOME", "~", "é *", ""]},
+    "input": {"argv": ["cat", "-A"], "stdin": "a '%s' \\n\n$(b)"},
+    "no_input": {"argv": ["cat"]},
+    "large_input": {"argv": ["wc", "-c"], "stdin": "x" * 200_000},
+    "failure": {"argv": ["sh", "-c", "echo why >&2; exit 3"]},
+    "no_program": {"argv": ["b2ct-has-no-such-program"]},
+    "code_of_ssh": {"argv": ["sh", "-c", "exit 255"]},
 }
 SYSTEMCTL = """\
 #!/bin/sh
@@ -154,6 +190,30 @@ def test_outcomes_equal_ansibles_and_only_wrong_paths_cost_a_module(tmp_path, op
 
     assert outcomes == expected
     assert ran_module == set(LEFT_TO_ANSIBLE)
+
+
+@pytest.mark.slow
+@pytest.mark.ansible_release
+@pytest.mark.parametrize("pipelining", [True, False])
+def test_a_query_gives_commands_result_in_check_mode(tmp_path, pipelining):
+    fields = ("changed", "failed", "rc", "stdout", "stdout_lines", "stderr", "msg")
+    tasks = {name: {"b2ct.cloud.query": arguments} for name, arguments in QUERIES.items()}
+    commands = {
+        name: {
+            "ansible.builtin.command": arguments | {"expand_argument_vars": False},
+            "changed_when": False,
+        }
+        for name, arguments in QUERIES.items()
+    }
+    (tmp_path / "builtin").mkdir()
+    expected, _ = run_tasks(tmp_path / "builtin", commands)
+
+    options = ("--check", "--extra-vars", json.dumps({"ansible_pipelining": pipelining}))
+    results, ran_module = run_tasks(tmp_path, tasks, *options)
+
+    for name, result in results.items():
+        assert [*map(result.get, fields)] == [*map(expected[name].get, fields)], name
+    assert ran_module == ({"no_program", "code_of_ssh"} if pipelining else set(QUERIES))
 
 
 @pytest.mark.slow
