@@ -38,8 +38,10 @@ class ActionModule(ActionBase):
 
     def _ask_shell(self, argv: list[str], stdin: str | None) -> dict[str, Any] | None:
         """Return the program's result, or None if the module must run it."""
+        # Mitogen starts a module sooner than a shell, and forbids the question about pipelining.
+        has_mitogen = any("mitogen" in base.__module__ for base in type(self).__mro__)
         # The script goes to the shell's input, where no log or process list shows it.
-        if not self._is_pipelining_enabled("new"):
+        if has_mitogen or not self._is_pipelining_enabled("new"):
             return None
         mark = secrets.token_hex()
         script = _SCRIPT.format(

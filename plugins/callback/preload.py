@@ -16,6 +16,8 @@ requirements:
   - enabled in the configuration, with C(callbacks_enabled)
 """
 
+import gc
+import os
 from typing import Any
 
 from ansible import template
@@ -39,6 +41,11 @@ class CallbackModule(CallbackBase):
     CALLBACK_TYPE = "aggregate"
     CALLBACK_NAME = "b2ct.cloud.preload"
     CALLBACK_NEEDS_ENABLED = True
+
+    def __init__(self) -> None:
+        """Keep each worker's garbage collector from copying all memory that it has inherited."""
+        super().__init__()
+        os.register_at_fork(after_in_child=gc.freeze)
 
     def v2_playbook_on_play_start(self, play: Any) -> None:  # noqa: ANN401 - Ansible has no types
         """Render a template, so that the workers inherit the loaded Jinja plugins.

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from b2ct.deploy.mitogen import mitogen_environment
 from tests.containers.places import ROOT
 
 USER = pwd.getpwuid(os.getuid()).pw_name
@@ -214,6 +215,19 @@ def test_a_query_gives_commands_result_in_check_mode(tmp_path, pipelining):
     for name, result in results.items():
         assert [*map(result.get, fields)] == [*map(expected[name].get, fields)], name
     assert ran_module == ({"no_program", "code_of_ssh"} if pipelining else set(QUERIES))
+
+
+@pytest.mark.slow
+def test_queries_and_edits_run_under_mitogen(tmp_path, monkeypatch):
+    for name, value in mitogen_environment().items():
+        monkeypatch.setenv(name, value)
+    edit = {"b2ct.cloud.lineinfile": {"path": str(tmp_path / "plain"), "line": "more"}}
+    query = {"b2ct.cloud.query": {"argv": ["cat", str(tmp_path / "plain")]}, "check_mode": True}
+
+    results, _ = run_tasks(tmp_path, {"first": edit, "second": edit, "text": query})
+
+    assert (results["first"]["changed"], results["second"]["changed"]) == (True, False)
+    assert results["text"]["stdout_lines"] == ["text", "more"]
 
 
 @pytest.mark.slow
