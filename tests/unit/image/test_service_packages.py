@@ -63,7 +63,9 @@ def test_release_that_no_node_uses_gets_no_service_packages(tmp_path: Path) -> N
 
 #: Packages that roles install but do not declare for images: they come from other repositories, are
 #: computed while the role runs, are in every image anyway, or create a CA key on installation.
+#: base's early packages are declared by the roles that need them.
 NOT_CARRIED = {
+    "base": {"__base_early_packages"},
     "cluster": {"__cluster_sctp_packages"},
     "cvmfs_client": {"__cvmfs_client_packages", "__cvmfs_client_tools"},
     "fence": {"__fence_packages", "__fence_tools"},

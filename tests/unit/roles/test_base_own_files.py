@@ -46,7 +46,7 @@ def tasks_of(tasks_file: str) -> list[dict]:
 def guard_of(folder: Path, tasks_file: str) -> dict:
     """Return only a task file's guard, which reads the file that has the host's name."""
     guard = tasks_of(tasks_file)[0]
-    guard["block"][0]["ansible.builtin.slurp"]["src"] = f"{folder}/{{{{ inventory_hostname }}}}"
+    guard["block"][0]["b2ct.cloud.query"]["argv"][1] = f"{folder}/{{{{ inventory_hostname }}}}"
     return guard
 
 
