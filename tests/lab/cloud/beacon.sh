@@ -4,7 +4,7 @@
 . /context/context.sh
 # With a static ARP entry, a second copy of the VM is heard, too, although answers reach only one.
 arp -s "$ETH0_GATEWAY" 52:54:00:b2:c7:01
-syslogd -R "$ETH0_GATEWAY"
+syslogd -R 192.0.2.1
 read -r boot </proc/sys/kernel/random/boot_id
 count=0
 while sleep 3; do

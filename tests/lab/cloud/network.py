@@ -13,7 +13,7 @@ from pathlib import Path
 
 from b2ct.lab.plan import LabPlan
 from b2ct.lab.running import HOST, LabDescription, RunningGuest
-from tests.lab.cloud.variants import GATEWAY
+from tests.lab.cloud.variants import BEACON_RECEIVER, GATEWAY
 
 #: beacon.sh uses the same address.
 _GATEWAY_MAC = "52:54:00:b2:c7:01"
@@ -46,6 +46,7 @@ def create_bridges(plan: LabPlan) -> None:
         ip(f"link add {bridge} up type bridge")
     ip(f"link set {SERVICE_BRIDGE} address {_GATEWAY_MAC}")
     ip(f"address add {GATEWAY}/24 dev {SERVICE_BRIDGE}")
+    ip(f"address add {BEACON_RECEIVER}/32 dev lo")
     for guest in plan.guests:
         for nic in guest.nics:
             ip(f"tuntap add {guest.name}-{nic.name} mode tap")

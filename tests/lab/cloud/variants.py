@@ -19,6 +19,8 @@ from tests.lab.cloud import bonded_site
 REFERENCE = ROOT / "inventories/reference"
 #: The test host's address on the service network.
 GATEWAY = "10.20.0.1"
+#: Its address for beacon.sh. VMs may send to "the internet", but not to the service network.
+BEACON_RECEIVER = "192.0.2.1"
 HOSTS = ("node1", "node2")
 USER = "grace"
 WWID = "350000b2c70000001"

@@ -16,8 +16,9 @@ from itertools import groupby
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from b2ct.lab.inventory import KEY_FILE
 from tests.lab.cloud.cloud import TIMEOUT_S, LabCloud, until
-from tests.lab.cloud.variants import GATEWAY, HOSTS, NAT_NETWORK, TEMPLATE
+from tests.lab.cloud.variants import BEACON_RECEIVER, HOSTS, NAT_NETWORK, TEMPLATE
 from tests.lab.runs import log_progress
 
 #: STATE and LCM_STATE, as in OpenNebula's include/VirtualMachine.h.
@@ -117,7 +118,9 @@ class Vm:
         key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
         ssh = ["ssh", "-i", key, *options]
         if self.is_behind_nat:
-            jump = [*ssh, "-W", "%h:%p", f"{self.cloud.lab.running.user}@{self.cloud.address}"]
+            lab = self.cloud.lab
+            gateway = f"{lab.running.user}@{self.cloud.address}"
+            jump = ["ssh", "-i", str(lab.folder / KEY_FILE), *options, "-W", "%h:%p", gateway]
             ssh.append(f"-oProxyCommand={shlex.join(jump)}")
         return [*ssh, f"root@{self.address}", command]
 
@@ -201,7 +204,7 @@ class BeaconListener:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 
     def __enter__(self) -> BeaconListener:
-        self._socket.bind((GATEWAY, _SYSLOG_PORT))
+        self._socket.bind((BEACON_RECEIVER, _SYSLOG_PORT))
         threading.Thread(target=self._listen, daemon=True).start()
         self.await_more()
         return self
