@@ -7,23 +7,27 @@ import shlex
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
 
-from b2ct.cli import main
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.inventory.roles import vm_network
 from b2ct.load import VaultOptions, load_secrets, load_site, read_site
-from b2ct.model import Site
 from tests.support.sites.new_command import blank_workstation, run_new
+from tests.support.sites.new_from_list import (
+    FOLDER,
+    MAC,
+    b2ct,
+    checked_site,
+    roles_of,
+    run_with_list,
+    terminal,
+)
 from tests.support.sites.site_texts import SSH_KEY
 
-__all__ = ["blank_workstation"]  # for pytest
+__all__ = ["blank_workstation", "terminal"]  # for pytest
 
 pytestmark = pytest.mark.integration
 
-FOLDER = Path("inventories/torino")
 VENDOR_EXPORT = Path(__file__).parents[2] / "data" / "servers" / "vendor-export.csv"
-MAC = "52:54:00:00:01:0"
 THREE = f"""\
 hostname,MAC,IP,role
 alpha,{MAC}1,192.0.2.31,control
@@ -41,36 +45,6 @@ TWO_PORTS = f"name,IP,NIC1,NIC2\na,192.0.2.31,{MAC}1,{MAC}2\nb,192.0.2.32,{MAC}3
 TAGS = "Hostname,Service Tag\na,7QX4KM3\nb,7QX5KM3\n"
 OWN_ROLE_OPTIONS = "--column 'Big iron=hypervisor' --column storage=ignore"
 ALL_ROLES = ("control", "hypervisor", "cache")
-
-
-def b2ct(*arguments: str, answers: str | None = None) -> Result:
-    return CliRunner().invoke(main, arguments, input=answers)
-
-
-def run_with_list(text: str, options: str = "", answers: str | None = None) -> Result:
-    """Run ``b2ct new`` with a list, or without one if ``text`` is empty."""
-    Path("servers.csv").write_text(text)
-    arguments = ["--domain", "example.org", "--ssh-key", SSH_KEY, *shlex.split(options)]
-    if text:
-        arguments += ["--servers", "servers.csv"]
-    return b2ct("new", "torino", *arguments, answers=answers)
-
-
-def checked_site(text: str, options: str = "") -> Site:
-    result = run_with_list(text, options)
-    assert result.exit_code == 0, result.output
-    check_result = b2ct("check", "torino")
-    assert check_result.exit_code == 0, check_result.output
-    return load_site(FOLDER)
-
-
-def roles_of(site: Site) -> dict[str, str]:
-    return {name: " ".join(node.roles) for name, node in site.nodes.items()}
-
-
-@pytest.fixture
-def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True, raising=False)
 
 
 @pytest.mark.main_path

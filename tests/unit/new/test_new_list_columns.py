@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.load import load_site
 from tests.support.sites.new_command import blank_workstation
-from tests.unit.new.test_new_from_list import (
+from tests.support.sites.new_from_list import (
     FOLDER,
     MAC,
     b2ct,
