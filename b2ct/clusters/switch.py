@@ -104,9 +104,14 @@ def wait_active(
     progress: Progress,
     limit_s: float = SWITCH_TIMEOUT_S,
 ) -> float:
-    """Wait until a node is active with all services; return the seconds since ``started_at``."""
+    """Wait until a node is active with all services; return the seconds since ``started_at``.
+
+    ``limit_s`` begins anew whenever more services run there than before.
+    """
     last_reason = ""
-    while (waited := time.monotonic() - started_at) < limit_s:
+    most_running = 0
+    allowed_s = limit_s
+    while (waited := time.monotonic() - started_at) < allowed_s:
         progress(f"waiting for {target}", int(waited), 0)
         node = next(
             node_status
@@ -118,6 +123,9 @@ def wait_active(
         ]
         if node.active and node.holds != "moving" and not pending_units:
             return time.monotonic() - started_at
+        if (running := len(node.units) - len(pending_units)) > most_running:
+            most_running = running
+            allowed_s = time.monotonic() - started_at + limit_s
         if node.error:
             last_reason = node.error
         elif node.active and pending_units:
@@ -126,6 +134,6 @@ def wait_active(
             last_reason = f"it holds {node.holds}"
         time.sleep(_POLL_INTERVAL_S)
     raise B2ctError(
-        f"the services did not come up on {target} within {limit_s:.0f} s: {last_reason}",
+        f"the services did not come up on {target} within {allowed_s:.0f} s: {last_reason}",
         f"look at: journalctl -b on {target}, and b2ct ha status {nodes.site.site.name}",
     )
