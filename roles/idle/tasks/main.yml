@@ -35,7 +35,7 @@
   register: __idle_units
 
 - name: Check whether oned runs here
-  b2ct.cloud.query: # noqa: command-instead-of-module
+  b2ct.cloud.query:
     argv: [systemctl, is-active, opennebula]
   register: __idle_oned
   failed_when: false

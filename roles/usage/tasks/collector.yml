@@ -1,6 +1,6 @@
 ---
 - name: Check whether oned runs here
-  b2ct.cloud.query:  # noqa: command-instead-of-module (the module fails for a unit that is not installed yet)
+  b2ct.cloud.query:
     argv: [systemctl, is-active, opennebula.service]
   register: __usage_oned
   failed_when: false  # oned does not run on a standby node
