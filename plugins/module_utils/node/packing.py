@@ -4,6 +4,7 @@ import ast
 import contextlib
 import hashlib
 import io
+import re
 import zipfile
 from functools import lru_cache
 from pathlib import Path
@@ -13,6 +14,7 @@ NAME = "b2ct_node"
 #: SELinux domain may read this folder.
 ARCHIVE = f"/usr/lib/b2ct/{NAME}.zip"
 _FOLDER = Path(__file__).parent
+_RELATIVE_IMPORT = re.compile(r"(?m)^ *(from \.[\w.]* import (?:\([^)]*\)|.*))")
 
 _ENTRY_POINT = """#!{interpreter} -I
 # Managed by b2ct. The program is {file} in the archive.
@@ -136,8 +138,9 @@ def _read_source(file: Path) -> str:
 def _relative_imports(source: str, package: str) -> "tuple[str, ...]":
     """Return the absolute names of the modules that a source imports relatively."""
     modules = []
-    for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.ImportFrom) and node.level:
+    # Parsing the whole source would take seven times as long, in every task that packs a program.
+    for node in ast.parse("\n".join(_RELATIVE_IMPORT.findall(source))).body:
+        if isinstance(node, ast.ImportFrom):
             base = package.rsplit(".", node.level - 1)[0]
             for name in [node.module] if node.module else [alias.name for alias in node.names]:
                 modules.append(f"{base}.{name}")
