@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ansible.plugins.action import ActionBase
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.other_action import run_action
 
 _FILE_ATTRIBUTES = ("owner", "group", "mode")
 
@@ -37,7 +38,7 @@ class ActionModule(ActionBase):
         The file then keeps its old text, so that a reworded comment does not notify a handler.
         """
         super().run(tmp, task_vars)
-        dry_run = self._run_template(task_vars, check_mode=True, diff=True)
+        dry_run = run_action(self, "b2ct.cloud.template", task_vars, check_mode=True, diff=True)
         # Ansible's diff omits large, binary and secret texts; such files count as changed.
         diff = (
             dry_run["diff"][0] if isinstance(dry_run.get("diff"), list) and dry_run["diff"] else {}
@@ -51,25 +52,6 @@ class ActionModule(ActionBase):
             arguments = {"dest": path, "state": "file", **attributes}
             return dict(self._execute_module("ansible.legacy.file", arguments, task_vars=task_vars))
         if dry_run.get("changed"):
-            return self._run_template(
-                task_vars, check_mode=self._task.check_mode, diff=self._task.diff
-            )
+            return run_action(self, "b2ct.cloud.template", task_vars)
         dry_run.pop("diff", None)
         return dry_run
-
-    def _run_template(self, task_vars: Any, *, check_mode: bool, diff: bool) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Run the ``template`` action with this task's arguments, and the given check and diff."""
-        task = self._task.copy()
-        task.check_mode = check_mode
-        task.diff = diff
-        action = self._shared_loader_obj.action_loader.get(
-            "b2ct.cloud.template",
-            task=task,
-            connection=self._connection,
-            play_context=self._play_context,
-            loader=self._loader,
-            templar=self._templar,
-            shared_loader_obj=self._shared_loader_obj,
-        )
-        result: dict[str, Any] = action.run(task_vars=task_vars)
-        return result

@@ -9,6 +9,7 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 from ansible_collections.b2ct.cloud.plugins.module_utils.node import packing
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.other_action import run_action
 
 #: Built on import, and so once: Ansible loads an action before it forks for each task and host.
 _ARCHIVE = packing.archive(packing.sources())
@@ -60,17 +61,5 @@ class ActionModule(ActionBase):
 
     def _run_copy(self, task_vars: Any, file: Path, diff: bool, **arguments: str) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Run the ``copy`` action for a local file, with root as the owner."""
-        task = self._task.copy()
-        task.args = {"src": str(file), "owner": "root", **arguments}
-        task.diff = diff
-        action = self._shared_loader_obj.action_loader.get(
-            "b2ct.cloud.copy",
-            task=task,
-            connection=self._connection,
-            play_context=self._play_context,
-            loader=self._loader,
-            templar=self._templar,
-            shared_loader_obj=self._shared_loader_obj,
-        )
-        result: dict[str, Any] = action.run(task_vars=task_vars)
-        return result
+        copy_arguments = {"src": str(file), "owner": "root", **arguments}
+        return run_action(self, "b2ct.cloud.copy", task_vars, args=copy_arguments, diff=diff)
