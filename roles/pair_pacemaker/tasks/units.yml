@@ -50,13 +50,11 @@
     label: "{{ item.mount }}"
   register: __pair_pacemaker_places
 
+# The module file would enter them in the role's receipt, but the services change their owners and modes.
 - name: Create the missing mount points
-  b2ct.cloud.file:
-    path: "{{ item.item.mount }}"
-    state: directory
-    owner: root
-    group: root
-    mode: "0755"
+  ansible.builtin.command:
+    argv: [install, --directory, --mode=0755, "{{ item.item.mount }}"]
+    creates: "{{ item.item.mount }}"
   loop: "{{ __pair_pacemaker_places.results }}"
   loop_control:
     label: "{{ item.item.mount }}"

@@ -1,11 +1,13 @@
-"""Tests of the Heartbeat role's scripts when the services fail to start."""
+"""Tests of the units of the roles for an HA pair."""
 
 from __future__ import annotations
 
 import subprocess
 
 import pytest
+import yaml
 
+from b2ct.deploy.catch_up import FILE_WRITING_MODULES
 from b2ct.render.role import role_file
 from tests.support.clusters.drbd import ROLE
 
@@ -61,3 +63,11 @@ def test_settled_heartbeat_is_not_taken_for_running_services(
     )
     assert result.returncode == bool(error)
     assert error in result.stderr
+
+
+@pytest.mark.parametrize("role", ["pair_heartbeat", "pair_pacemaker"])
+def test_mount_points_stay_out_of_the_receipt(role):
+    """MariaDB takes over its mount point later, which would make the next deployment rerun it."""
+    tasks = yaml.safe_load((ROLE.parent / role / "tasks/units.yml").read_text())
+    (task,) = (task for task in tasks if task["name"] == "Create the missing mount points")
+    assert FILE_WRITING_MODULES.isdisjoint(key.rpartition(".")[2] for key in task)
