@@ -45,7 +45,10 @@ AWAIT_HOSTS = (
     ' \'until [ "$(onehost list --xml | grep -o "<STATE>2<" | wc -l)" = 2 ]; do sleep 0.2; done\''
 )
 #: The settings that docs/guides/use-plain-ansible.md gives for Mitogen.
-WITH_MITOGEN = mitogen_environment() | {"ANSIBLE_CALLBACKS_ENABLED": "b2ct.cloud.preload"}
+WITH_MITOGEN = mitogen_environment() | {
+    "ANSIBLE_CALLBACKS_ENABLED": "b2ct.cloud.preload",
+    "ANSIBLE_INJECT_FACT_VARS": "false",
+}
 
 
 @dataclass(frozen=True)
