@@ -5,7 +5,7 @@
   block:
     - name: Read /etc/hosts
       b2ct.cloud.query:
-        argv: [cat, /etc/hosts]
+        argv: [base64, /etc/hosts]  # Ansible refuses output that is not UTF-8
       register: __base_old_hosts
       failed_when: false  # a missing file has no entries
 
@@ -19,7 +19,7 @@
       vars:
         # Only the role's template has this line. In its own file, an entry that leaves base_hosts is meant to go.
         __base_own_line: "::1 localhost localhost.localdomain ip6-localhost ip6-loopback"
-        __base_old_text: "{{ __base_old_hosts.stdout | default('') }}"
+        __base_old_text: "{{ __base_old_hosts.stdout | default('') | b64decode }}"
         # On Debian, 127.0.1.1 begins with the host's own name, or one that it once had, long and short.
         __base_debian_names: '(?m)(?<=^127\.0\.1\.1)[ \t]+([^#\s.]+)\S*([ \t]+\1(\.\S*)?(?!\S))*'
         __base_names_of_line: '(?m)^[ \t]*[^#\s]+[ \t]+([^#\n]*)'

@@ -4,7 +4,7 @@
   block:
     - name: Read nftables' rules
       b2ct.cloud.query:
-        argv: [cat, /etc/nftables.conf]
+        argv: [base64, /etc/nftables.conf]  # Ansible refuses output that is not UTF-8
       register: __base_old_rules
       failed_when: false  # a missing file has no rules
 
@@ -16,7 +16,7 @@
           /etc/nftables.conf has your own rules, such as '{{ __base_rule_lines | first | default('') }}', which the role would drop. Set
           base_firewall to false, or list your ports in base_firewall_extra_rules and move the file away
       vars:
-        __base_old_text: "{{ __base_old_rules.stdout | default('') }}"
+        __base_old_text: "{{ __base_old_rules.stdout | default('') | b64decode }}"
         # Debian's own file has only empty chains.
         __base_empty_line: "(#.*|flush ruleset|(table|chain) [^{]*[{]|type filter hook [a-z]+ priority [a-z0-9]+;( policy accept;)?|[}]|)$"
         __base_rule_lines: "{{ __base_old_text.splitlines() | map('trim') | reject('match', __base_empty_line) | list }}"

@@ -55,7 +55,7 @@ def refusals(
 ) -> dict[str, str]:
     """Run tasks in check mode, with a file for each host; return the messages by failed host."""
     for host, text in text_by_host.items():
-        (folder / host).write_text(text)
+        (folder / host).write_text(text, encoding="latin-1")
     play = {
         "hosts": "all",
         "connection": "local",
@@ -88,10 +88,12 @@ def test_host_entries_that_would_be_lost_are_refused(tmp_path: Path) -> None:
             "deployed": "\n".join([*own_lines, "192.0.2.29 removed\n"]),
             "used": DEBIAN_HOSTS.format(host="used") + "192.0.2.7 nas.example.org nas\n",
             "alias": "127.0.1.1 debian.example.org debian debian-mirror puppet\n",
+            "latin": "192.0.2.7 nas # Büro\n",
         },
     )
-    assert sorted(messages) == ["alias", "used"]
+    assert sorted(messages) == ["alias", "latin", "used"]
     assert "/etc/hosts has debian-mirror, puppet, which" in messages["alias"]
+    assert "/etc/hosts has nas, which" in messages["latin"]
     assert "/etc/hosts has nas, nas.example.org, which" in messages["used"]
 
 
@@ -125,8 +127,10 @@ def test_firewall_rules_that_would_be_lost_are_refused(site: str, tmp_path: Path
             "first": "\n".join(_NFTABLES_CONF).replace("inet b2ct", "inet filter"),
             "deployed": (ROLE / "templates/etc/nftables.conf.j2").read_text(),
             "used": DEBIAN_RULES.replace("\t}", "\t\ttcp dport 9102 accept\n\t}"),
+            "latin": "# Büro\nadd rule inet filter input drop\n",
         },
         b2ct_site=site,
     )
-    assert list(messages) == ["used"]
+    assert sorted(messages) == ["latin", "used"]
+    assert "add rule inet filter input drop" in messages["latin"]
     assert "tcp dport 9102 accept" in messages["used"]
