@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 from collections.abc import Mapping
 from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.plugin_utils.line_editor import (
     LineEditor,
     Proof,
-    grep,
     no_match,
 )
+
+#: Ends each line with a zero byte, so that grep sees and prints its newline as the module does.
+_PRINT_LINES = r'''sed -z 's/\n/&\x00/g' "$file"'''
 
 
 class ActionModule(LineEditor):
@@ -25,8 +29,11 @@ class ActionModule(LineEditor):
         state = arguments.get("state", "present")
         if arguments.get("backrefs") or "\n" in line or not (line or regexp):
             return None
-        search = ("-P", regexp) if regexp else ("-xF", line)
+        if regexp is None:
+            regexp = rf"^{re.escape(line)}[\r\n]*\z"
+        # Without (?m), grep's $ would not match before the newline.
+        search = f"{_PRINT_LINES} | grep -aPz -e {shlex.quote(f'(?m){regexp}')}"
         if state == "absent":
-            return no_match(*search)
+            return no_match(search)
         # The module replaces the last line that matches.
-        return Proof(f"{grep(*search)} | tail -n 1", f"{line}\n") if state == "present" else None
+        return Proof(f"{search} | tail -zn 1", f"{line}\n\0") if state == "present" else None

@@ -8,6 +8,7 @@ from typing import Any
 from ansible_collections.b2ct.cloud.plugins.plugin_utils.line_editor import (
     LineEditor,
     Proof,
+    grep,
     no_match,
 )
 
@@ -21,4 +22,4 @@ class ActionModule(LineEditor):
     def _proof(self, arguments: Mapping[str, Any]) -> Proof | None:
         regexp = arguments.get("regexp")
         # As in the module, the pattern sees the whole file, and ^ and $ match at each line.
-        return no_match("-Pz", f"(?m){regexp}") if regexp else None
+        return no_match(grep("-qPz", f"(?m){regexp}")) if regexp else None

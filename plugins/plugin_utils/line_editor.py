@@ -15,6 +15,9 @@ from ansible_collections.b2ct.cloud.plugins.plugin_utils.shell_first import (
     ShellFirstAction,
 )
 
+#: The modules convert a boolean to text in any other argument.
+_SWITCHES = frozenset({"backrefs", "create"})
+
 
 @dataclass(frozen=True)
 class Proof:
@@ -29,9 +32,9 @@ def grep(options: str, pattern: str) -> str:
     return f'grep -a {options} -e {shlex.quote(pattern)} "$file"'
 
 
-def no_match(options: str, pattern: str) -> Proof:
-    """Return the proof that a pattern is not found. An error of grep has the exit code 2."""
-    return Proof(f"{grep(f'-q {options}', pattern)}; echo $?", "1\n")
+def no_match(search: str) -> Proof:
+    """Return the proof that a command which ends with grep finds nothing, and has no error."""
+    return Proof(f"{{ {search}; }} 2>&1; echo $?", "1\n")
 
 
 class LineEditor(ShellFirstAction):
@@ -50,7 +53,7 @@ class LineEditor(ShellFirstAction):
         super().run(tmp, task_vars)
         arguments = self._task.args
         is_known = arguments.keys() <= self.known_arguments | ATTRIBUTES | {"path"}
-        is_plain = all(isinstance(value, (str, bool)) for value in arguments.values())
+        is_plain = all(isinstance(arguments[name], str) for name in arguments.keys() - _SWITCHES)
         # sudo logs the shell's command, and other users of the host can see it.
         if is_known and is_plain and not self._task.no_log and (proof := self._proof(arguments)):
             sha256 = hashlib.sha256(to_bytes(proof.output)).hexdigest()

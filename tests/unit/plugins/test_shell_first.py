@@ -27,6 +27,7 @@ ABSENT = {"path": "it", "state": "absent"}
 LINE = {"path": "it", "regexp": r"^#?\s*user\s*=", "line": "user = 'a'", "mode": "0640"}
 RIGHT_LINE = f"{RIGHT_FILE}; echo '# user = root' >>it; echo \"user = 'a'\" >>it"
 NO_LINE = {"path": "it", "regexp": r"^te\w+$", "state": "absent"}
+LITERAL_LINE = {"path": "it", "line": "text"}
 REPLACE = {"path": "it", "regexp": r"^text$(?!\nend)", "replace": "new"}
 BLOCK = {"path": "it", "marker": "# {mark} b2ct", "block": "a\n\n-b\n", "create": True}
 RIGHT_BLOCK = r"printf 'x\n# BEGIN b2ct\na\n\n-b\n# END b2ct\ny\n' >it"
@@ -41,7 +42,8 @@ RIGHT = {
     "folder": ("file", FOLDER, RIGHT_FOLDER),
     "absent": ("file", ABSENT, ":"),
     "line": ("lineinfile", LINE, RIGHT_LINE),
-    "literal_line": ("lineinfile", {"path": "it", "line": "text"}, RIGHT_FILE),
+    "literal_line": ("lineinfile", LITERAL_LINE, RIGHT_FILE),
+    "odd_line": ("lineinfile", LITERAL_LINE | {"line": "-é\t[a+] $#"}, "echo '-é\t[a+] $#' >it"),
     "no_line": ("lineinfile", NO_LINE, "echo context >it"),
     "no_match": ("replace", REPLACE, f"{RIGHT_FILE}; echo end >>it"),
     "block": ("blockinfile", BLOCK, RIGHT_BLOCK),
@@ -74,6 +76,12 @@ LEFT_TO_ANSIBLE = {
     "line_without_file": ("lineinfile", LINE, ":"),
     "part_of_a_line": ("lineinfile", {"path": "it", "line": "tex."}, RIGHT_FILE),
     "line_to_remove": ("lineinfile", NO_LINE, RIGHT_FILE),
+    "crlf_to_remove": ("lineinfile", LITERAL_LINE | {"state": "absent"}, r"printf 'text\r\n' >it"),
+    "later_crlf": ("lineinfile", LITERAL_LINE, r"printf 'text\ntext\r\n' >it"),
+    "no_final_newline": ("lineinfile", LITERAL_LINE, "printf text >it"),
+    "newline_matches": ("lineinfile", NO_LINE | {"regexp": r"^text\s"}, RIGHT_FILE),
+    "empty_pattern": ("lineinfile", NO_LINE | {"regexp": "", "line": "other"}, RIGHT_FILE),
+    "boolean_line": ("lineinfile", LITERAL_LINE | {"line": True}, RIGHT_FILE),
     "pattern_only_for_python": ("lineinfile", NO_LINE | {"regexp": "(?a)text"}, RIGHT_FILE),
     "backreference": ("lineinfile", LINE | {"backrefs": True}, RIGHT_LINE),
     "match_in_a_later_line": ("replace", REPLACE, "echo first >it; echo text >>it; echo x >>it"),
