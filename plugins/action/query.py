@@ -8,7 +8,7 @@ import shlex
 from typing import Any
 
 from ansible.module_utils.common.text.converters import to_bytes
-from ansible.plugins.action import ActionBase
+from ansible_collections.b2ct.cloud.plugins.plugin_utils.shell_first import ShellFirstAction
 
 #: All goes to stdout between marks, because logins, sudo and ssh print their own messages.
 _SCRIPT = """\
@@ -21,7 +21,7 @@ _OUTPUT = r"(?s){mark}\n(?P<stdout>.*){mark} (?P<rc>\d+) (?P<stderr>.*){mark}"
 _FIRST_CODE_OF_SHELL = 126
 
 
-class ActionModule(ActionBase):
+class ActionModule(ShellFirstAction):
     """Like ``command``, but also in check mode, and never "changed"."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
@@ -34,7 +34,11 @@ class ActionModule(ActionBase):
             }
         )
         result = self._ask_shell(options["argv"], options["stdin"])
-        return (result or self._run_module(options, task_vars)) | {"changed": False}
+        if result is None:
+            self._task.check_mode = False
+            arguments = options | {"expand_argument_vars": False}
+            result = self._run_builtin("command", task_vars, arguments)
+        return result | {"changed": False}
 
     def _ask_shell(self, argv: list[str], stdin: str | None) -> dict[str, Any] | None:
         """Return the program's result, or None if the module must run it."""
@@ -61,13 +65,3 @@ class ActionModule(ActionBase):
         if result["rc"]:
             result |= {"failed": True, "msg": "non-zero return code"}
         return result
-
-    def _run_module(self, options: dict[str, Any], task_vars: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        arguments = options | {"expand_argument_vars": False}
-        self._task.check_mode = False
-        try:
-            return dict(
-                self._execute_module("ansible.legacy.command", arguments, task_vars=task_vars)
-            )
-        finally:
-            self._remove_tmp_path(self._connection._shell.tmpdir)

@@ -101,9 +101,15 @@ class ShellFirstAction(ActionBase):
             and state.has_attributes(self._task.args)
         )
 
-    def _run_builtin(self, module: str, task_vars: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        """Run one of Ansible's modules with the task's arguments."""
+    def _run_builtin(
+        self,
+        module: str,
+        task_vars: Any,  # noqa: ANN401 - Ansible has no types
+        arguments: dict[str, Any] | None = None,
+    ) -> dict[str, Any]:
+        """Run one of Ansible's modules, by default with the task's arguments."""
+        name = f"ansible.legacy.{module}"
         try:
-            return dict(self._execute_module(f"ansible.legacy.{module}", task_vars=task_vars))
+            return dict(self._execute_module(name, arguments, task_vars=task_vars))
         finally:
             self._remove_tmp_path(self._connection._shell.tmpdir)
