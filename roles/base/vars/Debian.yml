@@ -2,7 +2,10 @@
 __base_packages: [chrony, nftables, openssh-server, sudo]
 # OpenNebula's roles need these before their own packages. They start no service, and each further call of apt takes seconds.
 __base_early_packages: >-
-  {{ (['gpg'] if __base_groups | intersect(['control', 'hypervisor']) else []) + (['ovmf', 'swtpm-tools'] if 'hypervisor' in __base_groups else []) }}
+  {{ [] if not __base_of_site
+     else ['gpg', 'ovmf', 'swtpm-tools'] if 'hypervisor' in __base_groups
+     else ['gpg'] if 'control' in __base_groups
+     else [] }}
 __base_source_file: /etc/apt/sources.list.d/%s.sources
 __base_chrony_file: /etc/chrony/chrony.conf
 __base_chrony_unit: chrony.service
