@@ -31,7 +31,7 @@ from b2ct.opennebula.vms.state import Host, VmState, count_vms, read_hosts
 from b2ct.opennebula.workers.bursting import RemoteCloudUsage, read_remote_usage
 from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote import clocks
-from b2ct.remote.hosts import CommandResult, in_sections, parse_sections
+from b2ct.remote.hosts import ANSWER_S, CommandResult, in_sections, parse_sections
 from b2ct.remote.liveness import unreachable_error
 from b2ct.shared.node import rounds
 from b2ct.text.console import human_count, human_size, table
@@ -220,7 +220,8 @@ def status(running: RunningSite) -> Status:
             name: in_sections(queries | node_health.health_commands(site, running.targets[name]))
             for name in site.nodes
         }
-        results = running.hosts.run_each(scripts)
+        timeout_factor = max(target.timeout_factor for target in running.targets.values())
+        results = running.hosts.run_each(scripts, ANSWER_S * timeout_factor)
     report.nodes = {name: _parse_node_state(result) for name, result in results.items()}
     report.problems = unfinished.result()
     if held_nodes := [

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
@@ -22,6 +22,10 @@ from b2ct.remote.own_collection import own_collection_path
 from b2ct.remote.ssh_settings import SshSettings, build_connection
 from b2ct.remote.variables import HostVariables, expand_variables
 from b2ct.shared.suggest import did_you_mean
+
+#: A lab server may be emulated and share its CPU. There, libvirt's first reply takes over a minute,
+#: because libvirt starts QEMU to probe its capabilities.
+_LAB_TIMEOUT_FACTOR: Final = 10
 
 
 @dataclass(frozen=True)
@@ -55,6 +59,11 @@ class Target:
     unknown: frozenset[str] = frozenset()
     #: Whether an inventory variable may need a fact such as ``ansible_hostname``.
     reads_facts: bool = True
+
+    @property
+    def timeout_factor(self) -> int:
+        """How many times as long as a real server this host may take for a command."""
+        return _LAB_TIMEOUT_FACTOR if self.variables.get("b2ct_lab") else 1
 
 
 @dataclass(frozen=True)

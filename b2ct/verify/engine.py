@@ -32,9 +32,6 @@ from iso_builder.progress import Progress, silent
 #: Time limits for a single command and for a whole host, in seconds.
 COMMAND_LIMIT_S: Final = 60.0
 HOST_LIMIT_S: Final = 1800.0
-#: A lab server may be emulated and share its CPU. There, libvirt's first reply takes over a minute,
-#: because libvirt starts QEMU to probe its capabilities.
-_LAB_TIMEOUT_FACTOR: Final = 10
 _POLL_INTERVAL_S: Final = 0.5
 
 
@@ -139,10 +136,8 @@ def run_areas(
         for index, (target, host_areas) in enumerate(plan):
             shard_index = keys[:index].count(keys[index])
             shard_count = keys.count(keys[index])
-            timeout_factor = _LAB_TIMEOUT_FACTOR if target.variables.get("b2ct_lab") else 1
-            host = Host(
-                SessionBackend(target.connection, sockets, limits.command_s * timeout_factor)
-            )
+            timeout_s = limits.command_s * target.timeout_factor
+            host = Host(SessionBackend(target.connection, sockets, timeout_s))
             job = Job(
                 site,
                 target,

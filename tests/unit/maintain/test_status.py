@@ -11,6 +11,7 @@ from unittest import mock
 import pytest
 import yaml
 
+from b2ct.remote.connection import CommandTimeoutError, NodeBackend
 from tests.support.doubles import remote_clouds
 from tests.support.node.cache_log import DESY_URL, log_line
 
@@ -165,3 +166,18 @@ def test_bursting_hours_and_vpn_problems_are_shown(bench):
     assert "padova: 2 VMs, 12.3 of 100 hours this month; left alone: it is" in text
     assert f"b2ct-vpn: {vpn_problem}" in text and "b2ct-overflow" not in text and "\x1b" not in text
     assert "cannot tell the hours in other clouds" in bench.b2ct("status", code=1).stdout
+
+
+@pytest.mark.parametrize(("is_lab", "limit_s"), [(False, 60), (True, 600)])
+def test_lab_server_gets_ten_times_as_long_to_answer(bench, is_lab, limit_s):
+    bench.write(bench.folder / "group_vars/hypervisor.yml", f"b2ct_lab: {is_lab}\n")
+    run = NodeBackend.run
+
+    def time_out_on_updates(backend, command, *arguments, **options):
+        if "restart-needed" in command:
+            raise CommandTimeoutError("too slow")
+        return run(backend, command, *arguments, **options)
+
+    with mock.patch.object(NodeBackend, "run", time_out_on_updates):
+        report = json.loads(bench.b2ct("status", "--json", code=1).stdout)
+    assert report["nodes"]["node1"]["error"] == f"no answer within {limit_s} s"
