@@ -5,7 +5,6 @@ import pytest
 from tests.containers.places import ROOT
 from tests.support.ansible.templates import evaluate, load
 
-
 VARS = ROOT / "roles/base/vars"
 
 
