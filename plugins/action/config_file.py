@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from ansible.plugins.action import ActionBase
@@ -38,20 +39,21 @@ class ActionModule(ActionBase):
         The file then keeps its old text, so that a reworded comment does not notify a handler.
         """
         super().run(tmp, task_vars)
-        dry_run = run_action(self, "b2ct.cloud.template", task_vars, check_mode=True, diff=True)
+        task_args = self._task.args
+        run_template = partial(run_action, self, "b2ct.cloud.template", task_args, task_vars)
+        dry_run = run_template(check_mode=True, diff=True)
         # Ansible's diff omits large, binary and secret texts; such files count as changed.
         diff = (
             dry_run["diff"][0] if isinstance(dry_run.get("diff"), list) and dry_run["diff"] else {}
         )
         before = diff.get("before")
         after = diff.get("after")
-        task_args = self._task.args
         path = str(task_args.get("dest"))
         if before and after and before != after and settings(before, path) == settings(after, path):
             attributes = {name: task_args[name] for name in _FILE_ATTRIBUTES if name in task_args}
             arguments = {"dest": path, "state": "file", **attributes}
             return dict(self._execute_module("ansible.legacy.file", arguments, task_vars=task_vars))
         if dry_run.get("changed"):
-            return run_action(self, "b2ct.cloud.template", task_vars)
+            return run_template(check_mode=self._task.check_mode, diff=self._task.diff)
         dry_run.pop("diff", None)
         return dry_run

@@ -62,4 +62,7 @@ class ActionModule(ActionBase):
     def _run_copy(self, task_vars: Any, file: Path, diff: bool, **arguments: str) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
         """Run the ``copy`` action for a local file, with root as the owner."""
         copy_arguments = {"src": str(file), "owner": "root", **arguments}
-        return run_action(self, "b2ct.cloud.copy", task_vars, args=copy_arguments, diff=diff)
+        check_mode = self._task.check_mode
+        return run_action(
+            self, "b2ct.cloud.copy", copy_arguments, task_vars, check_mode=check_mode, diff=diff
+        )

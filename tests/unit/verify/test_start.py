@@ -23,7 +23,7 @@ from b2ct.verify import engine
 
 engine.SessionBackend = Mock()
 engine._run_all = lambda *_: print(*sys.modules)
-target = Mock(variables={})
+target = Mock(timeout_factor=1)
 plan = [(target, engine.find_areas(Path(), ["cluster"]))]
 engine.run_areas(Mock(), Mock(targets=[target]), plan, engine.Limits(), shared=Path())
 """
