@@ -21,7 +21,7 @@ INVENTORY = FOLDER / "mycloud"
 PACKAGE_SERVER = "packages.scenario.example.org"
 IMAGE = "/var/tmp/guest.qcow2"
 #: What a run on the unchanged site may cost. Raise a limit only for a task that every site needs.
-MAX_MODULES = 145
+MAX_MODULES = 100
 MAX_RESULTS = {"control1": 310, "node1": 180, "cache1": 110}
 
 
