@@ -14,7 +14,7 @@ NAME = "b2ct_node"
 #: SELinux domain may read this folder.
 ARCHIVE = f"/usr/lib/b2ct/{NAME}.zip"
 _FOLDER = Path(__file__).parent
-_RELATIVE_IMPORT = re.compile(r"(?m)^ *(from \.[\w.]* import (?:\([^)]*\)|.*))")
+_RELATIVE_IMPORT = re.compile(r"(?m)^ *(from \.[\w.]* import (?:\((?:#.*\n|[^#)])*\)|.*))")
 
 _ENTRY_POINT = """#!{interpreter} -I
 # Managed by b2ct. The program is {file} in the archive.

@@ -31,7 +31,7 @@ def test_each_form_of_a_relative_import_is_found():
     source = """
 from . import one, two as second  # a comment (with brackets)
 from .. import (
-    three,  # another
+    three,  # another (with brackets)
     four,
 )
 from .five.six import name
