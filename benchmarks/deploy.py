@@ -53,7 +53,7 @@ images.ALL["installed"] = replace(
     name="installed",
     packages=(
         *("chrony", "ipset", "iptables", "libvirt-daemon-system", "nftables", "openssl"),
-        *("gpg", "qemu-system-x86", "unattended-upgrades"),
+        *("gpg", "ovmf", "qemu-system-x86", "swtpm-tools", "unattended-upgrades"),
     ),
 )
 _INSTALLED_HOST_VARS = {
