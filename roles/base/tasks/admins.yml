@@ -10,6 +10,7 @@
   loop: "{{ base_admins }}"
   loop_control:
     label: "{{ item.name }}"
+  register: __base_accounts
 
 - name: Let admins use sudo
   b2ct.cloud.template:
@@ -23,6 +24,7 @@
   loop: "{{ base_admins }}"
   loop_control:
     label: "{{ item.name }}"
+  register: __base_sudo
 
 - name: Create the .ssh folders
   b2ct.cloud.file:

@@ -46,6 +46,7 @@
         marker: "# {mark} b2ct: sshd takes the first value it finds"
         validate: /usr/sbin/sshd -t -f %s
       when: not __base_ssh_drop_in
+      register: __base_sshd_block
       notify: Reload sshd
 
     - name: Check sshd's whole configuration
@@ -75,14 +76,12 @@
           sshd on {{ inventory_hostname }} refuses its new configuration; the former one was restored.
           {{ ansible_failed_result.stderr | default(ansible_failed_result.msg, true) | default('') }}
 
-# Test a new connection while the current one is still open, so that a mistake shows now and not at the next login.
 - name: Reload sshd now
   ansible.builtin.meta: flush_handlers
 
-- name: Open a new connection
-  ansible.builtin.meta: reset_connection
-
-# sshd refuses connections while it reloads, which takes seconds on a slow node.
-- name: Check that the login works
-  ansible.builtin.wait_for_connection:
-    timeout: 60
+# If none of this has changed, the run's own login has been the test.
+- name: Test the login
+  ansible.builtin.include_tasks: new_login.yml
+  when: >-
+    [__base_accounts, __base_sudo, __base_key_folders, __base_keys, __base_added_keys, __base_sshd, __base_sshd_block]
+    | select('changed') | list | length > 0
