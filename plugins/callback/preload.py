@@ -18,6 +18,7 @@ requirements:
 
 import gc
 import os
+import sys
 from typing import Any
 
 from ansible import template
@@ -54,3 +55,11 @@ class CallbackModule(CallbackBase):
         """
         trust = getattr(template, "trust_as_template", str)  # new in ansible-core 2.19
         template.Templar(loader=play.get_loader()).template(trust(_WARM_UP_TEMPLATE))
+
+    def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:  # noqa: ANN401 - Ansible has no types
+        """Let Python cache the answer to a question that Mitogen asks in each worker.
+
+        Finding it visits every subclass, and Mitogen creates one for each task and host.
+        """
+        if mixins := sys.modules.get("ansible_mitogen.mixins"):
+            issubclass(type(None), mixins.ActionModuleMixin)
