@@ -86,11 +86,11 @@ def without_consoles(sockets: Iterable[Listener]) -> list[Listener]:
     ]
 
 
-def open_to_users(host: Host, candidates: list[Listener]) -> list[str]:
-    """Return the ``candidates`` to which the user ``nobody`` can connect, as text."""
+def open_to_users(host: Host, candidates: list[Listener]) -> set[Listener]:
+    """Return the ``candidates`` to which the user ``nobody`` can connect."""
     targets = sorted({target for listener in candidates for target in listener.targets})
     command = "cd / && runuser -u nobody -- /usr/local/sbin/b2ct-guard knock" + " %s" * len(targets)
     result = host.run(command, *targets)
     assert result.rc == 0, f"{result.stderr.strip()[-200:]}; run the stage opennebula"
     reached = set(result.stdout.splitlines())
-    return sorted({str(listener) for listener in candidates if reached & set(listener.targets)})
+    return {listener for listener in candidates if reached & set(listener.targets)}

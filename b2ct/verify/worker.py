@@ -49,6 +49,13 @@ _USER_FACING_ERRORS: Final = (
     CommandTimeoutError,
     pytest.fail.Exception,
 )
+#: Every pytest session imports these.
+_SESSION_MODULES: Final = ("b2ct.verify.checks.conftest", "unittest", "xml.etree.ElementTree")
+#: pytest's plugins that serve only options which a check cannot use, or warnings that are ignored.
+_UNUSED_PLUGINS: Final = (
+    *("cacheprovider", "doctest", "faulthandler", "pastebin", "setuponly", "setupplan"),
+    *("stepwise", "threadexception", "unraisableexception"),
+)
 #: These two patterns match testinfra's repr of a command's result.
 _STRING_LITERAL = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""
 _COMMAND_RESULT = re.compile(
@@ -71,6 +78,8 @@ def preload(areas: Iterable[Area]) -> None:
     The check files themselves do not stay imported, because pytest may rewrite their assertions.
     """
     loaded = set(sys.modules)
+    for module in _SESSION_MODULES:
+        importlib.import_module(module)
     for area in areas:
         if area.file.parent == BUILTIN_CHECKS:
             importlib.import_module(f"b2ct.verify.checks.{area.file.stem}")
@@ -163,7 +172,8 @@ def _run_pytest(job: Job, plugin: _ResultPlugin, output: Any) -> int:  # noqa: A
         *("-c", os.devnull, "--rootdir", str(BUILTIN_CHECKS)),
         *("--noconftest", "--import-mode=importlib"),
         f"--assert={'rewrite' if job.explain else 'plain'}",
-        *("-p", "no:cacheprovider", "-q", "--color=no", "--tb=short", "-W", "ignore"),
+        *(f"-pno:{name}" for name in _UNUSED_PLUGINS),
+        *("-q", "--color=no", "--tb=short", "-W", "ignore"),
     ]
     if not job.areas:
         return pytest.ExitCode.NO_TESTS_COLLECTED

@@ -21,7 +21,7 @@ import testinfra
 from jinja2 import Template
 
 from b2ct.image import rocci
-from b2ct.shared.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.shared.node.programs.guard.values import REFUSAL_MARKER
 from b2ct.verify import clients
 from tests.occi.cloud import OcciCloud, documented_request
 from tests.support.doubles.oned import Oned

@@ -17,8 +17,8 @@ import pytest
 
 from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, RefusedError
 from b2ct.shared.node.programs.guard import templates
-from b2ct.shared.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.shared.node.programs.guard.tampering import TamperingScan
+from b2ct.shared.node.programs.guard.values import REFUSAL_MARKER
 from tests.containers.places import ROOT
 from tests.opennebula.alone import RealCloud, isolate
 from tests.support.node.allow_list import TABLE

@@ -16,8 +16,8 @@ import pytest
 import yaml
 
 from b2ct.shared.node.client import DEFAULT_ENDPOINT, Client, RefusedError
-from b2ct.shared.node.programs.guard.relay import REFUSAL_MARKER
 from b2ct.shared.node.programs.guard.tampering import TamperingScan
+from b2ct.shared.node.programs.guard.values import REFUSAL_MARKER
 from b2ct.shared.node.programs.uploads import TMPDIR_LINK
 from b2ct.shared.node.serveradmin import RELAYED_ENDPOINT
 from tests.containers.places import ROOT

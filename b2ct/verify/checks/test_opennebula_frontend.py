@@ -326,17 +326,22 @@ def test_local_ports(
             and listener.port not in known_ports
         ):
             unknown.append(listener)
-    if reachable := open_to_users(host, unknown):
+    open_sockets = open_to_users(host, [*unknown, *internal])
+    if reachable := sorted({str(listener) for listener in unknown if listener in open_sockets}):
         warn(f"every account reaches {', '.join(reachable)}, which b2ct does not know")
-    reachable = open_to_users(host, internal)
+    reachable = sorted({str(listener) for listener in internal if listener in open_sockets})
     assert not reachable, (
         f"every account reaches {', '.join(reachable)};"
         " see docs/reference/opennebula.md, Local accounts"
     )
 
 
-def test_objects_are_untampered(host: Host, active: None, warn: Callable[[str], None]) -> None:
+def test_objects_are_untampered(
+    host: Host, job: Job, active: None, warn: Callable[[str], None]
+) -> None:
     """No user's object has what the filter would refuse"""
+    if not job.advice:
+        pytest.skip("a deployment does not ask: this is advice, which no role can follow")
     result = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} scan")
     assert result.rc == 0, f"{printable(result.stderr.strip())}; run the stage opennebula"
     if suspects := result.stdout.splitlines():

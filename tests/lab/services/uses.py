@@ -6,7 +6,7 @@ import json
 from datetime import datetime
 from decimal import Decimal
 
-from b2ct.shared.node.programs.guard.relay import REFUSAL_MARKER
+from b2ct.shared.node.programs.guard.values import REFUSAL_MARKER
 from b2ct.shared.node.rounds import FRONTEND_SERVICES
 from tests.lab.runs import until
 from tests.lab.services import clients

@@ -13,10 +13,6 @@ import sys
 
 from ...client import Client, OneError
 from .port_probe import is_reachable, why_unfiltered
-from .proof import report
-from .relay import serve
-from .table import installed_table
-from .tampering import TamperingScan
 
 
 def main() -> int:
@@ -37,15 +33,25 @@ def main() -> int:
 
 
 def _run(command: str, targets: "list[str]") -> "list[str]":
-    """Run a subcommand, and return the lines to print."""
+    """Run a subcommand, and return the lines to print.
+
+    Each imports only its own modules, because Python compiles them at every start.
+    """
     if command == "check":
+        from .proof import report
+
         return [json.dumps(report(Client()))]
     if command == "scan":
+        from .table import installed_table
+        from .tampering import TamperingScan
+
         return TamperingScan(Client(timeout=600), installed_table()).suspects()
     if command == "route":
         faults = (why_unfiltered(Client(endpoint, login="none")) for endpoint in targets)
         return [fault for fault in faults if fault]
     if command == "knock":
         return [target for target in targets if is_reachable(target)]
+    from .relay import serve
+
     serve()
     return []

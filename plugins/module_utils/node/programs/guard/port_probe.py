@@ -3,7 +3,7 @@
 import socket
 
 from ...client import Client, OneError, RefusedError
-from .relay import REFUSAL_MARKER
+from .values import REFUSAL_MARKER
 
 _SOCKET_TYPES = {"tcp": socket.SOCK_STREAM, "udp": socket.SOCK_DGRAM}
 _TIMEOUT_S = 10

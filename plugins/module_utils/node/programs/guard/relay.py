@@ -28,7 +28,7 @@ from .table import Table, installed_table
 from .terminating import check_termination
 from .token_exchange import TokenExchange, why_account_unsafe
 from .tokens import Tokens
-from .values import RejectionError
+from .values import REFUSAL_MARKER, RejectionError
 from .workers import ThreadPoolServer
 
 #: serveradmin's auth driver reads this secret. Each start creates a new one, and systemd removes it
@@ -36,8 +36,6 @@ from .workers import ThreadPoolServer
 SECRET_FILE = "/run/b2ct-guard/secret"  # noqa: S105 - its path
 #: nginx has the same limit.
 MAX_CALL_BYTES = 4 << 20
-#: Every refusal by the filter contains this text.
-REFUSAL_MARKER = "Refused by b2ct-guard"
 _RELAYED_PATH = urlsplit(serveradmin.RELAYED_ENDPOINT).path
 #: How OneGate stores a guest's values. It counts as relayed at any URL.
 _CALL_OF_ONEGATE = "one.vm.update"

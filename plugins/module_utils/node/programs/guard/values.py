@@ -32,6 +32,8 @@ _UNSAFE_PATTERNS = (
         "has oned's separator @^_^@, or a part of it at its end or before a $",
     ),
 )
+#: Every refusal by the filter contains this text.
+REFUSAL_MARKER = "Refused by b2ct-guard"
 _BASE64_ALTERNATIVES = {
     "START_SCRIPT": "START_SCRIPT_BASE64",
     "PASSWORD": "PASSWORD_BASE64",
