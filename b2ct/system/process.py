@@ -11,7 +11,8 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NoReturn
@@ -136,7 +137,7 @@ def contained() -> Iterator[None]:
 
     Within the block, SIGTERM and SIGHUP act like Ctrl-C.
     """
-    earlier_children = set(_children(os.getpid()))
+    earlier_children = set(_process_tree()[os.getpid()])
     # An enclosing block may already have made this process a subreaper.
     was_subreaper = ctypes.c_int()
     _prctl(_PR_GET_CHILD_SUBREAPER, ctypes.addressof(was_subreaper))
@@ -156,12 +157,11 @@ def _end_children(spared: set[Process]) -> None:
         deadline = time.monotonic() + _EXIT_TIMEOUT_S
         signalled: set[Process] = set()
         while time.monotonic() < deadline:
-            children = [child for child in _children(os.getpid()) if child not in spared]
+            tree = _process_tree()
+            children = [child for child in tree[os.getpid()] if child not in spared]
             if not children:
                 return
-            for member in {
-                member for child in children for member in (child, *_descendants(child.pid))
-            }:
+            for member in _with_descendants(children, tree):
                 if member not in signalled:
                     member.send_signal(signum)
                     signalled.add(member)
@@ -171,24 +171,25 @@ def _end_children(spared: set[Process]) -> None:
             time.sleep(_POLL_INTERVAL_S)
 
 
-def _descendants(pid: int) -> Iterator[Process]:
-    for child in _children(pid):
-        yield child
-        yield from _descendants(child.pid)
+def _with_descendants(
+    processes: Iterable[Process], tree: Mapping[int, list[Process]]
+) -> Iterator[Process]:
+    for member in processes:
+        yield member
+        yield from _with_descendants(tree[member.pid], tree)
 
 
-def _children(pid: int) -> list[Process]:
-    """Return the child processes of a PID, including zombies.
+def _process_tree() -> defaultdict[int, list[Process]]:
+    """Return the children of each PID, including zombies.
 
     ``stat[1]`` is a process's parent PID, and ``stat[19]`` its start time.
     """
+    tree = defaultdict(list)
     all_pids = [int(entry.name) for entry in os.scandir("/proc") if entry.name.isdecimal()]
-    stats = [
-        (other_pid, stat)
-        for other_pid in all_pids
-        if (stat := _read_proc_stat(other_pid)) is not None
-    ]
-    return [Process(other_pid, int(stat[19])) for other_pid, stat in stats if int(stat[1]) == pid]
+    for pid in all_pids:
+        if (stat := _read_proc_stat(pid)) is not None:
+            tree[int(stat[1])].append(Process(pid, int(stat[19])))
+    return tree
 
 
 @contextlib.contextmanager

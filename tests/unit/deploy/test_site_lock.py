@@ -26,7 +26,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.remote.connection import Connection, socket_folder
-from b2ct.system.process import _children, _descendants
+from b2ct.system.process import _process_tree, _with_descendants
 from tests.support.deploy.fixtures import PASSWORD
 from tests.support.doubles.ssh_vms import (
     USER,
@@ -83,6 +83,11 @@ REFUSED = "another run is changing the nodes of this site: "
 LOST = "this run was stopped, because it has lost the lock of the site: "
 
 
+def descendants(pid):
+    tree = _process_tree()
+    return _with_descendants(tree[pid], tree)
+
+
 class AdminProcess:
     """A running :data:`ADMIN_SCRIPT`, which takes and releases the lock on request."""
 
@@ -101,7 +106,7 @@ class AdminProcess:
 
     def signal_all(self, signum: signal.Signals) -> None:
         """Signal the process and its descendants, as if the laptop were suspended or off."""
-        for pid in [*(child.pid for child in _descendants(self.process.pid)), self.process.pid]:
+        for pid in [*(child.pid for child in descendants(self.process.pid)), self.process.pid]:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signum)
 
@@ -149,7 +154,7 @@ class SshNodes:
     def cut_sessions(self, *servers: subprocess.Popen[bytes]) -> None:
         """Kill the SSH sessions of the given servers; by default, of all servers."""
         for server in servers or self._servers.values():
-            for session in list(_descendants(server.pid)):
+            for session in list(descendants(server.pid)):
                 session.send_signal(signal.SIGKILL)
 
     def connection(self, name: str) -> Connection:
@@ -268,7 +273,7 @@ def test_two_simultaneous_admins_never_both_get_the_lock(nodes: SshNodes, dead: 
 
 def test_a_run_that_was_killed_releases_the_lock(nodes: SshNodes) -> None:
     ada = nodes.start_lock_holder("ada")
-    (lock_agent,) = _children(ada.process.pid)
+    (lock_agent,) = _process_tree()[ada.process.pid]
     ada.process.kill()
     until("its keeper has ended", lambda: not lock_agent.alive)
     assert nodes.try_lock("bob") == ""
@@ -301,7 +306,7 @@ def test_disconnected_run_stops_if_another_run_took_lock_meanwhile(nodes: SshNod
     shows no gap.
     """
     ada = nodes.start_lock_holder("ada")
-    (lock_agent,) = _children(ada.process.pid)
+    (lock_agent,) = _process_tree()[ada.process.pid]
     lock_agent.send_signal(signal.SIGSTOP)
     try:
         for name in LOCK_NODES:
@@ -318,7 +323,7 @@ def test_disconnected_run_stops_if_another_run_took_lock_meanwhile(nodes: SshNod
 def test_run_stops_if_its_lock_agent_is_killed(nodes: SshNodes) -> None:
     """The lock agent is the child process that renews the lock on the nodes."""
     ada = nodes.start_lock_holder("ada")
-    _children(ada.process.pid)[0].kill()
+    _process_tree()[ada.process.pid][0].kill()
     assert ada.answer() == f"{LOST}the program that keeps it was ended"
 
 
