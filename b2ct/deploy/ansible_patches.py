@@ -22,7 +22,8 @@ from ansible import release
 #: A later ansible-core may keep a private name but change its meaning. So the patches that affect
 #: results apply only up to this release. Raise it if ``make check-newest`` then passes.
 NEWEST_TESTED: Final = (2, 22)
-_SHORTEST_SLEEP_S: Final = 0.01
+#: Every task ends with such a sleep, so a longer one would slow a small site down.
+_SHORTEST_SLEEP_S: Final = 0.003
 _NOT_OK_STATES: Final = ("skipped", "failed", "unreachable")
 
 
