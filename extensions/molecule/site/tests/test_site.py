@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+
+import pytest
 
 from b2ct.declarations.stages import STAGES
 from tests.containers.ordinary_admin import b2ct, site_folder
@@ -45,6 +48,14 @@ def failed_checks(*args: str) -> list[dict[str, Any]]:
     ]
     assert bool(failed) == bool(result.returncode)
     return failed
+
+
+@pytest.mark.parametrize(("host", "limit"), [("control1", 3), ("node2", 2), ("cache1", 2)])
+def test_a_new_node_needs_few_package_transactions(host: str, limit: int) -> None:
+    """One brings the firewall and gpg, and each service that needs them has one more."""
+    history = run_in_container(host, "cat /var/log/apt/history.log")
+    transactions = re.findall(r"(?m)^Commandline: /usr/bin/apt-get .*force-confold.*", history)
+    assert 0 < len(transactions) <= limit, transactions
 
 
 def test_the_plan_of_a_deployed_site_is_empty() -> None:
@@ -103,6 +114,16 @@ def test_incremental_deploys_leave_nothing_for_a_full_run(tmp_path: Path) -> Non
     # Revert all edits in one deployment.
     assert deploy(SITE)[0]
     assert deploy(SITE, "--full")[0] == set()
+
+
+def test_base_logs_in_anew_only_where_the_access_has_changed() -> None:
+    run_in_container("node1", "echo >>/etc/ssh/sshd_config.d/01-b2ct.conf")
+    run_in_container("node2", "echo >>~ada/.ssh/authorized_keys")
+    result = b2ct("deploy", str(SITE), "--json", "--stage", "base")
+    assert result.returncode == 0, result.stdout + result.stderr
+    events = [json.loads(line) for line in result.stdout.splitlines()]
+    logins = [event for event in events if event.get("task") == "Check that the login works"]
+    assert {event["host"] for event in logins} == {"node1", "node2"}
 
 
 def test_deploy_repairs_manual_changes_with_only_affected_roles() -> None:
