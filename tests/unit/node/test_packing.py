@@ -1,6 +1,8 @@
 """The packing of node programs finds the same imports as Python's parser."""
 
 import ast
+import subprocess
+import sys
 from importlib.util import resolve_name
 from pathlib import Path
 
@@ -42,3 +44,15 @@ def late():
 """
     expected = ("a.b.c.one", "a.b.c.two", "a.b.three", "a.b.four", "a.b.c.five.six", "a.seven")
     assert packing._relative_imports(source, "a.b.c") == expected
+
+
+def test_the_guards_probes_do_not_load_its_server(tmp_path):
+    """Each deployment starts them several times, and Python compiles whatever they import."""
+    archive = tmp_path / "node.zip"
+    archive.write_bytes(packing.archive(packing.sources()))
+    program = tmp_path / "guard"
+    program.write_text(packing.entry_point("guard", sys.executable, str(archive)))
+    argv = [sys.executable, "-X", "importtime", program, "knock", f"unix:{tmp_path}/missing"]
+    imports = subprocess.run(argv, capture_output=True, text=True, check=True).stderr
+    assert "guard.port_probe" in imports
+    assert "guard.relay" not in imports

@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -82,3 +84,15 @@ def test_signal_ignored_by_nohup_stays_ignored_in_the_block(stop_signal: signal.
     signal.signal(stop_signal, signal.SIG_IGN)
     with contained():
         os.kill(os.getpid(), stop_signal)
+
+
+def test_more_children_need_no_more_reads_of_the_process_table(monkeypatch) -> None:
+    """A large site leaves one ssh process for each node."""
+    scandir = Mock(wraps=os.scandir)
+    sleep = Mock(wraps=time.sleep)
+    monkeypatch.setattr(os, "scandir", scandir)
+    monkeypatch.setattr(time, "sleep", sleep)
+    with contained():
+        children = [subprocess.Popen(["sleep", "1h"]) for _ in range(20)]
+    assert all(process(child.pid) is None for child in children)
+    assert scandir.call_count <= sleep.call_count + 2

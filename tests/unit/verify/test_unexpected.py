@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -81,3 +82,16 @@ def test_unsynchronised_clock_is_sites_fault_only_shortly_after_boot(uptime_s, c
     with pytest.raises(CheckError) as failure:
         base_checks.test_clock_is_synchronised(host, {})
     assert failure.value.cause is cause
+
+
+@pytest.mark.parametrize("advice", [True, False])
+def test_only_a_run_that_shows_warnings_scans_all_objects(advice):
+    host = Mock()
+    host.run.return_value = SimpleNamespace(rc=0, stdout="VM 7\n", stderr="")
+    warnings = []
+    with contextlib.suppress(pytest.skip.Exception):
+        frontend_checks.test_objects_are_untampered(
+            host, SimpleNamespace(advice=advice), None, warnings.append
+        )
+    assert host.run.called == advice
+    assert len(warnings) == int(advice)
