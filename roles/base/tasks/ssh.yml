@@ -79,9 +79,10 @@
 - name: Reload sshd now
   ansible.builtin.meta: flush_handlers
 
-# If none of this has changed, the run's own login has been the test.
+# Mitogen has logged in for this run, and a new login costs it seconds. Plain ssh may still use an interrupted run's connection.
 - name: Test the login
   ansible.builtin.include_tasks: new_login.yml
   when: >-
-    [__base_accounts, __base_sudo, __base_key_folders, __base_keys, __base_added_keys, __base_sshd, __base_sshd_block]
-    | select('changed') | list | length > 0
+    lookup('ansible.builtin.config', 'DEFAULT_STRATEGY') is not search('mitogen')
+    or [__base_accounts, __base_sudo, __base_key_folders, __base_keys, __base_added_keys, __base_sshd, __base_sshd_block]
+       | select('changed') | list | length > 0
