@@ -51,10 +51,10 @@ _USER_FACING_ERRORS: Final = (
 )
 #: Every pytest session imports these.
 _SESSION_MODULES: Final = ("b2ct.verify.checks.conftest", "unittest", "xml.etree.ElementTree")
-#: pytest's plugins that serve only options which a check cannot use, or warnings that are ignored.
+#: pytest's plugins that serve only options which a check cannot use.
 _UNUSED_PLUGINS: Final = (
-    *("cacheprovider", "doctest", "faulthandler", "pastebin", "setuponly", "setupplan"),
-    *("stepwise", "threadexception", "unraisableexception"),
+    *("cacheprovider", "doctest", "faulthandler", "pastebin"),
+    *("setuponly", "setupplan", "stepwise"),
 )
 #: These two patterns match testinfra's repr of a command's result.
 _STRING_LITERAL = r"""(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")"""

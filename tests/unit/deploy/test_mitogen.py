@@ -171,3 +171,4 @@ def test_filters_are_preloaded_without_a_warning(b2ct, tmp_path):
     assert result.exit_code == 0, result.output
     assert "Loading callback plugin b2ct.cloud.preload" in last_log(tmp_path)
     assert "v2_playbook_on_play_start" not in last_log(tmp_path)
+    assert "v2_playbook_on_task_start" not in last_log(tmp_path)
