@@ -19,7 +19,7 @@ from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.opennebula.frontend import is_active
 from b2ct.shared.node.client import DEFAULT_ENDPOINT
-from b2ct.shared.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT
+from b2ct.shared.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT, RESTORE_ENDPOINT
 from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 from b2ct.verify.job import Job
@@ -320,6 +320,8 @@ def test_local_ports(
         if listener.unit in (*units, *HELPER_UNITS):
             if (listener.unit, listener.port) not in USER_REACHABLE_PORTS:
                 internal.append(listener)
+        elif listener.port == urlsplit(RESTORE_ENDPOINT).port:
+            internal.append(listener)
         elif (
             OTHER_UNITS.fullmatch(listener.unit)
             and listener.protocol == "tcp"

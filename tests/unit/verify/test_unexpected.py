@@ -95,3 +95,11 @@ def test_only_a_run_that_shows_warnings_scans_all_objects(advice):
         )
     assert host.run.called == advice
     assert len(warnings) == int(advice)
+
+
+def test_guards_port_for_restores_open_to_local_users_fails_the_check():
+    """Only root and oneadmin may reach it, unlike the guard's other ports."""
+    with pytest.raises(AssertionError, match=r"b2ct-guard \(tcp 265\)"):
+        frontend_checks.test_local_ports(
+            host_with_open_port(265, "python3", "b2ct-guard"), {}, FRONTEND_UNITS, print
+        )
