@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -84,17 +83,27 @@ def test_unsynchronised_clock_is_sites_fault_only_shortly_after_boot(uptime_s, c
     assert failure.value.cause is cause
 
 
-@pytest.mark.parametrize("advice", [True, False])
-def test_only_a_run_that_shows_warnings_scans_all_objects(advice):
+def test_verify_scans_all_objects_and_warns_of_suspects():
     host = Mock()
     host.run.return_value = SimpleNamespace(rc=0, stdout="VM 7\n", stderr="")
     warnings = []
-    with contextlib.suppress(pytest.skip.Exception):
+    frontend_checks.test_objects_are_untampered(
+        host, SimpleNamespace(advice=True), None, warnings.append
+    )
+    assert host.run.called
+    assert len(warnings) == 1
+
+
+def test_a_deployment_does_not_scan_all_objects():
+    """It would not show the warnings."""
+    host = Mock()
+    warnings = []
+    with pytest.raises(pytest.skip.Exception, match="advice"):
         frontend_checks.test_objects_are_untampered(
-            host, SimpleNamespace(advice=advice), None, warnings.append
+            host, SimpleNamespace(advice=False), None, warnings.append
         )
-    assert host.run.called == advice
-    assert len(warnings) == int(advice)
+    assert not host.run.called
+    assert warnings == []
 
 
 def test_guards_port_for_restores_open_to_local_users_fails_the_check():
