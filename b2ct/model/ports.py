@@ -25,6 +25,8 @@ ONED_GRPC_PORT: Final = 2634
 FILTER_PORT: Final = 262
 GUARD_PORT: Final = 263
 EC2_PORT: Final = 264
+#: b2ct-guard's socket for the drivers that restore backups; only root and oneadmin may reach it.
+RESTORE_PORT: Final = 265
 ONEFLOW_PORT: Final = 2474
 ONEGATE_PORT: Final = 5030
 FIREEDGE_PORT: Final = 2616

@@ -52,6 +52,13 @@ def job(pytestconfig: pytest.Config) -> Job:
     return pytestconfig.stash[JOB]
 
 
+@pytest.fixture(scope="session")
+def advice(job: Job) -> None:
+    """Skip the check in a deployment, which would not show what it finds."""
+    if not job.advice:
+        pytest.skip("a deployment does not ask: this is advice, which no role can follow")
+
+
 @pytest.fixture(scope="module")
 def oned(host: Host, variables: Mapping[str, Any], job: Job) -> Iterator[Oned]:
     """Return a client for this front-end's oned; skip the check on a standby."""

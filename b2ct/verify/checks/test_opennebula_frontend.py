@@ -19,12 +19,12 @@ from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.opennebula.frontend import is_active
 from b2ct.shared.node.client import DEFAULT_ENDPOINT
-from b2ct.shared.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT, RESTORE_ENDPOINT
+from b2ct.shared.node.serveradmin import DRIVER, GUARD_ENDPOINT, RELAYED_ENDPOINT
 from b2ct.shared.node.user_text import printable
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site
-from b2ct.verify.sockets import listeners, open_to_users, without_consoles
+from b2ct.verify.sockets import Listener, listeners, open_to_users, without_consoles
 
 GROUPS = ("control",)
 UNITS = (
@@ -317,11 +317,9 @@ def test_local_ports(
     internal = []
     unknown = []
     for listener in without_consoles(listeners(host)):
-        if listener.unit in (*units, *HELPER_UNITS):
+        if listener.unit in (*units, *HELPER_UNITS) or listener.port == ports.RESTORE_PORT:
             if (listener.unit, listener.port) not in USER_REACHABLE_PORTS:
                 internal.append(listener)
-        elif listener.port == urlsplit(RESTORE_ENDPOINT).port:
-            internal.append(listener)
         elif (
             OTHER_UNITS.fullmatch(listener.unit)
             and listener.protocol == "tcp"
@@ -329,21 +327,21 @@ def test_local_ports(
         ):
             unknown.append(listener)
     open_sockets = open_to_users(host, [*unknown, *internal])
-    if reachable := sorted({str(listener) for listener in unknown if listener in open_sockets}):
-        warn(f"every account reaches {', '.join(reachable)}, which b2ct does not know")
-    reachable = sorted({str(listener) for listener in internal if listener in open_sockets})
+
+    def list_open(sockets: list[Listener]) -> str:
+        return ", ".join(sorted({str(socket) for socket in sockets if socket in open_sockets}))
+
+    if reachable := list_open(unknown):
+        warn(f"every account reaches {reachable}, which b2ct does not know")
+    reachable = list_open(internal)
     assert not reachable, (
-        f"every account reaches {', '.join(reachable)};"
-        " see docs/reference/opennebula.md, Local accounts"
+        f"every account reaches {reachable}; see docs/reference/opennebula.md, Local accounts"
     )
 
 
-def test_objects_are_untampered(
-    host: Host, job: Job, active: None, warn: Callable[[str], None]
-) -> None:
+@pytest.mark.usefixtures("advice")
+def test_objects_are_untampered(host: Host, active: None, warn: Callable[[str], None]) -> None:
     """No user's object has what the filter would refuse"""
-    if not job.advice:
-        pytest.skip("a deployment does not ask: this is advice, which no role can follow")
     result = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} scan")
     assert result.rc == 0, f"{printable(result.stderr.strip())}; run the stage opennebula"
     if suspects := result.stdout.splitlines():

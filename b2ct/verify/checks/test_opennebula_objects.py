@@ -145,10 +145,9 @@ def _host_problem(spec: Mapping[str, Any], element: Element) -> str:
     return ""
 
 
+@pytest.mark.usefixtures("advice")
 def test_guests_are_managed(cloud: CloudObjects, job: Job, warn: Callable[[str], None]) -> None:
     """OpenNebula manages all guests of the hypervisors"""
-    if not job.advice:
-        pytest.skip("a deployment does not ask: this only warns, and logs in to all hypervisors")
     oned_hosts = [host_of(element) for _, element in cloud.site_objects("hosts")]
     names = {oned_host.name for oned_host in oned_hosts} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:

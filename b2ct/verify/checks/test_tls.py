@@ -91,10 +91,9 @@ def test_authority_is_trusted(host: Host) -> None:
     )
 
 
-def test_authority_is_limited(host: Host, job: Job) -> None:
+@pytest.mark.usefixtures("advice")
+def test_authority_is_limited(host: Host) -> None:
     """The site's certificate authority can sign for the site's own names only"""
-    if not job.advice:
-        pytest.skip("a deployment does not ask: this is advice, which no role can follow")
     certificate = host.run("openssl x509 -noout -text -in %s", f"{TLS_FOLDER}/ca.pem")
     assert certificate.rc == 0, f"{TLS_FOLDER}/ca.pem cannot be read: {certificate.stderr.strip()}"
     # Skip instead of failing: a CA created by an older b2ct release still works.

@@ -127,7 +127,6 @@ def verify_failures(
             parse_pools(probe_output), variables or role_variables_of(site_file)
         ),
         "job": SimpleNamespace(
-            advice=True,
             site=(site := load_site(site_file)),
             fleet=SimpleNamespace(groups={"all": ()}),  # there is no node to query
             open=lambda kind, _: contextlib.nullcontext(kind(site, {}, site_file.parent)),

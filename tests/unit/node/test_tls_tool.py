@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
-from types import ModuleType, SimpleNamespace
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -654,9 +654,9 @@ def test_verify_skips_instead_of_failing_for_an_unconstrained_ca(
     host = testinfra.get_host("local://")
     module.TLS_FOLDER = str(ca.ca)  # type: ignore[attr-defined]
     with pytest.raises(pytest.skip.Exception, match="can sign for any name"):
-        module.test_authority_is_limited(host, SimpleNamespace(advice=True))
+        module.test_authority_is_limited(host)
     module.TLS_FOLDER = str(constrained_ca(tmp_path / "m", *PERMITTED).ca)  # type: ignore[attr-defined]
-    module.test_authority_is_limited(host, SimpleNamespace(advice=True))
+    module.test_authority_is_limited(host)
 
 
 @pytest.mark.parametrize(

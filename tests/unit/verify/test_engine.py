@@ -345,3 +345,23 @@ def test_sites_own_checks_run_when_site_path_is_relative(
     hosts = fleet(file, ("node1",), VaultOptions())
     report = verify(load_site(file), hosts, find_areas(file.parent, ("own",)), Limits(narrow=True))
     assert report.good, text(report)
+
+
+ADVISING_CHECKS = """
+from b2ct.verify.checks.test_opennebula_frontend import active, test_objects_are_untampered
+from b2ct.verify.checks.test_opennebula_objects import cloud, test_guests_are_managed
+from b2ct.verify.checks.test_tls import test_authority_is_limited
+
+GROUPS = ("all",)
+"""
+
+
+@pytest.mark.parametrize(("advice", "left_out"), [(True, 0), (False, 3)])
+def test_only_a_deployment_leaves_out_the_checks_that_give_advice(site, tmp_path, advice, left_out):
+    (tmp_path / "checks").mkdir()
+    (tmp_path / "checks/test_own.py").write_text(ADVISING_CHECKS)
+    hosts = fleet(site / "site.yml", ["node1"], VAULT)
+    report = verify(load_site(site), hosts, find_areas(tmp_path, ["own"]), Limits(advice=advice))
+    details = [check.detail for check in report.checks if check.area == "own"]
+    assert len(details) == 3
+    assert sum("a deployment does not ask" in detail for detail in details) == left_out

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 from unittest.mock import Mock
+from urllib.parse import urlsplit
 
 import pytest
 
 from b2ct.shared.node.causes import Cause
+from b2ct.shared.node.serveradmin import RESTORE_ENDPOINT
 from b2ct.verify.checks import test_base as base_checks
 from b2ct.verify.checks import test_opennebula_frontend as frontend_checks
 from b2ct.verify.failure import CheckError
@@ -87,28 +89,15 @@ def test_verify_scans_all_objects_and_warns_of_suspects():
     host = Mock()
     host.run.return_value = SimpleNamespace(rc=0, stdout="VM 7\n", stderr="")
     warnings = []
-    frontend_checks.test_objects_are_untampered(
-        host, SimpleNamespace(advice=True), None, warnings.append
-    )
+    frontend_checks.test_objects_are_untampered(host, None, warnings.append)
     assert host.run.called
     assert len(warnings) == 1
 
 
-def test_a_deployment_does_not_scan_all_objects():
-    """It would not show the warnings."""
-    host = Mock()
-    warnings = []
-    with pytest.raises(pytest.skip.Exception, match="advice"):
-        frontend_checks.test_objects_are_untampered(
-            host, SimpleNamespace(advice=False), None, warnings.append
-        )
-    assert not host.run.called
-    assert warnings == []
-
-
 def test_guards_port_for_restores_open_to_local_users_fails_the_check():
     """Only root and oneadmin may reach it, unlike the guard's other ports."""
+    port = urlsplit(RESTORE_ENDPOINT).port
     with pytest.raises(AssertionError, match=r"b2ct-guard \(tcp 265\)"):
         frontend_checks.test_local_ports(
-            host_with_open_port(265, "python3", "b2ct-guard"), {}, FRONTEND_UNITS, print
+            host_with_open_port(port, "python3", "b2ct-guard"), {}, FRONTEND_UNITS, print
         )
