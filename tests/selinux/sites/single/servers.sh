@@ -10,6 +10,11 @@ mkdir -p /etc/systemd/system/nfs-server.service.d
 printf '[Unit]\nBefore=var-lib-one-datastores-100.mount\n' >/etc/systemd/system/nfs-server.service.d/lab.conf
 systemctl --quiet enable --now nfs-server
 
+# --- the double of oned measures no datastore, and verify compares its answer with the export -----
+mkdir -p /etc/systemd/system/opennebula.service.d
+printf '[Service]\nEnvironment=ONED_CAPACITY_MB=%d\n' $(df -B1M --output=size /srv/one | tail -n 1) \
+    >/etc/systemd/system/opennebula.service.d/lab.conf
+
 # --- a stratum-1 server, which takes Alertmanager's messages, too --------------------------------
 cat >/srv/outside/serve.py <<'PROGRAM'
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer

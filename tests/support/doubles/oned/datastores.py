@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 from . import attributes as attrs
@@ -233,8 +234,13 @@ def takes_images_of(system_ds: Any, image_ds: Any) -> bool:
 
 
 def capacity_mb(datastore: Any) -> int:
-    """Return a datastore's size in MB, which is 0 until it has been monitored."""
-    return 100000 if now() >= datastore["monitored"] else 0
+    """Return a datastore's size in MB, which is 0 until it has been monitored.
+
+    The double measures nothing, so a site with real shared storage sets ONED_CAPACITY_MB.
+    """
+    if now() < datastore["monitored"]:
+        return 0
+    return int(os.environ.get("ONED_CAPACITY_MB", "100000"))
 
 
 def datastore_xml(world: World, datastore: Any, extended: bool = True) -> str:
