@@ -20,6 +20,8 @@ mkdir -p /etc/iscsi/nodes /etc/iscsi/send_targets
 sed -i 's|/etc/default/sbd|/etc/sysconfig/sbd|' /usr/lib/systemd/system/sbd.service /usr/lib/systemd/system/pacemaker.service
 mkdir -p /etc/sysconfig
 mv /etc/default/sbd /etc/sysconfig/
+# EL's logind does not search /dev/shm for the files of a user who has logged out.
+echo RemoveIPC=no >>/etc/systemd/logind.conf
 # NetworkManager runs before the node has its files, and would keep connections of its own making.
 printf '[main]\nno-auto-default=*\n[keyfile]\nunmanaged-devices=interface-name:lab0\n' >/etc/NetworkManager/conf.d/b2ctlab.conf
 
