@@ -133,7 +133,8 @@ def test_open_console_and_unrelated_failed_unit_are_not_reported(tmp_path) -> No
 
     def ssh_tunnels() -> set[tuple[str, ...]]:
         command = "ss --no-header --listening --tcp --numeric --processes"
-        return {tuple(line.split()) for line in oneadmin(command).splitlines() if '"ssh"' in line}
+        sockets = run_on("control1", command).splitlines()
+        return {tuple(line.split()) for line in sockets if '"ssh"' in line}
 
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
     ca_file = tmp_path / "ca.pem"
