@@ -12,7 +12,8 @@ systemctl --quiet enable --now nfs-server
 
 # --- the double of oned measures no datastore, and verify compares its answer with the export -----
 mkdir -p /etc/systemd/system/opennebula.service.d
-printf '[Service]\nEnvironment=ONED_CAPACITY_MB=%d\n' $(df -B1M --output=size /srv/one | tail -n 1) \
+capacity_mb=$(df -B1M --output=size /srv/one | tail -n 1)
+printf '[Service]\nEnvironment=ONED_CAPACITY_MB=%d\n' "$capacity_mb" \
     >/etc/systemd/system/opennebula.service.d/lab.conf
 
 # --- a stratum-1 server, which takes Alertmanager's messages, too --------------------------------
