@@ -25,7 +25,7 @@ _CONFIGS_7_0 = {
     "oned.conf": "",
     "oneflow-server.conf": f"{_XMLRPC_LINE}:host: 127.0.0.1\n:port: 2474\n",
     "onegate-server.conf": f":host: 127.0.0.1\n:port: 5030\n{_ONEGATE_CONF}",
-    "fireedge-server.conf": "host: '0.0.0.0'\nport: 2616\n"
+    "fireedge-server.conf": "host: '0.0.0.0'\nport: 2616\ndebug_level: 2\n"
     "one_xmlrpc: 'http://localhost:2633/RPC2'\nguacd:\n  port: 4822\n  host: 'localhost'\n",
 }
 _CONFIGS_7_2 = _CONFIGS_7_0 | {"oned.conf": 'GRPC_PORT = 2634\nGRPC_LISTEN_ADDRESS = "0.0.0.0"\n'}

@@ -30,6 +30,18 @@
   when: __opennebula_frontend_installed.stat.exists
   notify: Restart opennebula-gate
 
+# At the package's level, 2, FireEdge logs the arguments and the answer of each call, such as a user's new password.
+- name: Let FireEdge log only errors
+  b2ct.cloud.lineinfile:
+    path: /etc/one/fireedge-server.conf
+    regexp: ^debug_level\s*:(\s|$)
+    line: "debug_level: 0"
+    owner: root
+    group: oneadmin
+    mode: "0640"
+  when: __opennebula_frontend_installed.stat.exists
+  notify: Restart opennebula-fireedge
+
 # Sunstone sends browsers there for consoles; the package says localhost.
 - name: Tell Sunstone the public address of FireEdge
   b2ct.cloud.lineinfile:

@@ -50,8 +50,8 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
     etc_one.mkdir()
     for name in ("oned.conf", "monitord.conf"):
         shutil.copy(ROOT / "tests/opennebula/files" / name, etc_one)
-    for name in ("oneflow", "fireedge"):
-        (etc_one / f"{name}-server.conf").touch()
+    (etc_one / "oneflow-server.conf").touch()
+    (etc_one / "fireedge-server.conf").write_text("debug_level: 2\n")
     (etc_one / "schedulers").mkdir()
     for name in ("sched.conf", "schedulers/rank.conf"):
         (etc_one / name).write_text("MAX_HOST = 1\n")
@@ -79,6 +79,7 @@ def test_role_writes_oned_scheduler_and_onegate_settings_for_6_10_and_7_4(tmp_pa
     assert restricted[:4] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/ARCH"]
     assert {"DISK/ISCSI_HOST", "OS/KERNEL"} <= set(restricted)
     assert server_conf("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
+    assert server_conf("fireedge") == {"debug_level": 0, "host": "127.0.0.1"}
     assert "attachdisk" in str(server_conf("onegate")[":restricted_actions"])
     assert not run_frontend_tasks(tmp_path, "oned", "services")
 
