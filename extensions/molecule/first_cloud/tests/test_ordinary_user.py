@@ -274,6 +274,18 @@ def test_user_starts_oneflow_service_and_owns_its_vm(browser: Browser) -> None:
     oneadmin(f"oneflow recover --delete {service_id}")
 
 
+def test_password_typed_in_the_web_interface_reaches_no_log(browser: Browser) -> None:
+    """The new password is too short, so the call reaches the filter, and ada keeps her own."""
+    new_password = "Zq7x-41"
+    _, response = browser.fetch("PUT", "/fireedge/api/user/passwd/2", {"password": new_password})
+    assert "too short" in json.dumps(response)
+
+    logs = run("podman", "exec", "control1", "sh", "-c", "grep -ar '' /var/log/one; journalctl")
+
+    assert "/var/log/one/fireedge.log:" in logs
+    assert [line for line in logs.splitlines() if new_password in line or PASSWORD in line] == []
+
+
 def test_browser_token_cannot_impersonate_other_user_or_group(browser: Browser) -> None:
     """The token in ada's FireEdge cookie is valid only as ``serveradmin:ada``.
 
