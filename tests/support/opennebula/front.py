@@ -28,7 +28,7 @@ _NGINX_CONF = """\
 pid {folder}/pid;
 events {{}}
 http {{
-    access_log off;
+    access_log {folder}/access.log;
     {temporary}
     map $http_upgrade $b2ct_connection {{ default upgrade; "" ""; }}
     include {folder}/front.conf;
@@ -122,6 +122,7 @@ def running_nginx_frontend(
             argv += [_SERVICE_BY_PORT[service.port], str(home / service.file), version, str(home)]
             stack.enter_context(serving(argv, port))
         servers = re.sub(r"listen \[::\].*", "", edit_config(_render_nginx_servers(home, version)))
+        servers = servers.replace("/var/log/nginx", str(home))
         servers = re.sub(
             r"(listen | http://)(?:127\.0\.0\.1:)?(\d+)",
             lambda match: f"{match[1]}127.0.0.1:{ports[int(match[2])]}",

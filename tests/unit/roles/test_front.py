@@ -309,3 +309,26 @@ def test_upload_beyond_the_limit_is_refused(
     assert status("/fireedge/api/image/upload", 10) not in (403, 500)
     assert status("/fireedge/api/image/upload", 1000) == 403
     assert status("/upload_chunk", 10) == 403
+
+
+@pytest.mark.parametrize("fireedge_is_up", [True, False])
+def test_tokens_in_addresses_reach_no_log(
+    start_frontend: StartFrontend,
+    client: requests.Session,
+    capfd: pytest.CaptureFixture[str],
+    fireedge_is_up: bool,
+) -> None:
+    """FireEdge's consoles send a token in the query, and before 7.2 its sessions do, too."""
+    upstream = "127.0.0.1:2616" if fireedge_is_up else "unix:/nonexistent:"
+    frontend = start_frontend(
+        "7.4", edit_config=lambda text: text.replace("//127.0.0.1:2616;", f"//{upstream};")
+    )
+    address = f"{frontend.url}/fireedge/guacamole?token=sesame"
+
+    response = client.get(address, headers={"Referer": address})
+
+    assert (response.status_code != 502) == fireedge_is_up
+    access_log = frontend.home / "access.log"
+    until("nginx logs the request", lambda: "GET /fireedge/guacamole" in access_log.read_text())
+    error_log = capfd.readouterr().err
+    assert "sesame" not in access_log.read_text() + error_log
