@@ -22,7 +22,15 @@ import yaml
 
 from b2ct.shared.node.client import DEFAULT_ENDPOINT
 from b2ct.shared.node.serveradmin import FILTER_ENDPOINT, GUARD_ENDPOINT
-from tests.opennebula.first_site import FOLDER, FRONTEND_IP, SITE, oneadmin, run, run_unchecked
+from tests.opennebula.first_site import (
+    FOLDER,
+    FRONTEND_IP,
+    SITE,
+    oneadmin,
+    run,
+    run_on,
+    run_unchecked,
+)
 from tests.support.browser import Browser, chromium
 from tests.support.waiting import until
 
@@ -280,7 +288,7 @@ def test_password_typed_in_the_web_interface_reaches_no_log(browser: Browser) ->
     _, response = browser.fetch("PUT", "/fireedge/api/user/passwd/2", {"password": new_password})
     assert "too short" in json.dumps(response)
 
-    logs = run("podman", "exec", "control1", "sh", "-c", "grep -ar '' /var/log/one; journalctl")
+    logs = run_on("control1", "grep -ar '' /var/log/one /var/log/nginx; journalctl")
 
     assert "/var/log/one/fireedge.log:" in logs
     assert [line for line in logs.splitlines() if new_password in line or PASSWORD in line] == []
