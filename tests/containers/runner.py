@@ -97,6 +97,11 @@ def molecule(*arguments: str) -> list[str]:
     return ["molecule", *(f"--base-config={file}" for file in files), *arguments]
 
 
+def _session_of(scenario: str) -> Session:
+    """Return the session in which this process tests a scenario."""
+    return Session(f"{scenario}-{os.getpid()}")
+
+
 def run_scenario(name: str, *, quiet: bool) -> Outcome:
     """Run `molecule test` for one scenario in a new session, and remove the session afterwards.
 
@@ -104,7 +109,7 @@ def run_scenario(name: str, *, quiet: bool) -> Outcome:
     """
     outcome = Outcome(name)
     started_at = time.monotonic()
-    session = Session(f"{name}-{os.getpid()}")
+    session = _session_of(name)
     strategy = {} if os.environ.get("ANSIBLE_STRATEGY") else FAST
     log = _LOGS / f"{name}.log"
     log.parent.mkdir(parents=True, exist_ok=True)
@@ -157,9 +162,14 @@ def run_scenarios(names: Sequence[str], workers: int) -> int:
     quiet = len(names) > 1
     outcomes = []
     with ThreadPoolExecutor(max_workers=workers) as pool:
-        for outcome in pool.map(lambda name: run_scenario(name, quiet=quiet), names):
-            outcomes.append(outcome)
-            print(_result_row(outcome), flush=True)
+        try:
+            for outcome in pool.map(lambda name: run_scenario(name, quiet=quiet), names):
+                outcomes.append(outcome)
+                print(_result_row(outcome), flush=True)
+        finally:
+            # After a signal, the pool would wait for the running scenarios to finish.
+            for name in names:
+                _session_of(name).end_processes()
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
     print(

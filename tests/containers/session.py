@@ -238,8 +238,8 @@ class Session:
             check=False, **options,
         )  # fmt: skip
 
-    def stop(self) -> None:
-        """Remove the session's containers, end all its processes, and remove its files."""
+    def end_processes(self) -> None:
+        """Remove the session's containers, and end all its processes."""
         if (init := self.init) is not None:
             # Containers first: their cgroups are outside of all namespaces.
             self.run(
@@ -249,6 +249,10 @@ class Session:
             )  # fmt: skip
             with contextlib.suppress(ProcessLookupError):
                 os.kill(init, signal.SIGKILL)
+
+    def stop(self) -> None:
+        """End the session's processes, and remove its files."""
+        self.end_processes()
         for child in getattr(self, "_children", ()):
             child.wait(600)
         _remove_empty_cgroups(self.folder)

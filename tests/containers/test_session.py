@@ -77,6 +77,22 @@ def test_killing_the_runner_ends_all_processes_of_its_session(session_name: str)
     assert session.init is None
 
 
+def test_sigterm_ends_a_running_scenario_and_removes_its_session() -> None:
+    with subprocess.Popen(
+        [sys.executable, "-m", "tests.containers.runner", "test", "mariadb"],
+        cwd=ROOT,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as runner:
+        assert runner.stdout is not None
+        assert any("PLAY [" in line for line in runner.stdout)
+        runner.terminate()
+        later_output = runner.stdout.read()
+    assert runner.returncode == 128 + signal.SIGTERM
+    assert "converge" not in later_output
+    assert not Session(f"mariadb-{runner.pid}").folder.exists()
+
+
 def test_a_session_has_its_own_network_and_processes(session_name: str) -> None:
     session = Session(session_name)
     session.start()
