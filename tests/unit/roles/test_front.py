@@ -24,7 +24,9 @@ from tests.support.debs import unpack
 from tests.support.opennebula.front import (
     FRONTEND_NAME,
     PASSWORD,
+    ROOT,
     NginxFrontend,
+    free_ports,
     running_nginx_frontend,
 )
 from tests.support.waiting import until
@@ -311,24 +313,59 @@ def test_upload_beyond_the_limit_is_refused(
     assert status("/upload_chunk", 10) == 403
 
 
-@pytest.mark.parametrize("fireedge_is_up", [True, False])
+@pytest.mark.parametrize(
+    ("version", "path"),
+    [("7.4", "/fireedge/guacamole"), ("6.10", "/guac"), ("6.10", "/favicon.ico")],
+)
+@pytest.mark.parametrize("service_is_up", [True, False])
 def test_tokens_in_addresses_reach_no_log(
     start_frontend: StartFrontend,
     client: requests.Session,
     capfd: pytest.CaptureFixture[str],
-    fireedge_is_up: bool,
+    version: str,
+    path: str,
+    service_is_up: bool,
 ) -> None:
-    """FireEdge's consoles send a token in the query, and before 7.2 its sessions do, too."""
-    upstream = "127.0.0.1:2616" if fireedge_is_up else "unix:/nonexistent:"
-    frontend = start_frontend(
-        "7.4", edit_config=lambda text: text.replace("//127.0.0.1:2616;", f"//{upstream};")
-    )
-    address = f"{frontend.url}/fireedge/guacamole?token=sesame"
+    """Consoles send a token in the query, and before 7.2 FireEdge's sessions do, too."""
 
+    def without_services(config: str) -> str:
+        return re.sub(r"//127.0.0.1:(2616|9869);", "//unix:/nonexistent:;", config)
+
+    frontend = start_frontend(version, edit_config=str if service_is_up else without_services)
+    address = f"{frontend.url}{path}?token=sesame"
+    plain_address = f"http://127.0.0.1:{frontend.ports[80]}{path}?token=sesame"
+
+    redirect = client.get(plain_address, allow_redirects=False)
     response = client.get(address, headers={"Referer": address})
 
-    assert (response.status_code != 502) == fireedge_is_up
+    assert redirect.status_code == 301
+    assert (response.status_code != 502) == service_is_up
     access_log = frontend.home / "access.log"
-    until("nginx logs the request", lambda: "GET /fireedge/guacamole" in access_log.read_text())
-    error_log = capfd.readouterr().err
-    assert "sesame" not in access_log.read_text() + error_log
+    until("nginx logs both requests", lambda: access_log.read_text().count(f"GET {path}") == 2)
+    logs = [file.read_text() for file in frontend.home.glob("*.log")]
+    assert "sesame" not in "".join(logs) + capfd.readouterr().err
+
+
+def test_sunstone_gets_no_token_of_a_console(
+    start_frontend: StartFrontend, client: requests.Session
+) -> None:
+    """Sunstone logs each query. Its console pages read theirs in the browser."""
+    echo = f"localhost:{free_ports(9869)[9869]}"
+
+    def with_echo(config: str) -> str:
+        server = f"server {{ listen {echo}; return 200 $request_uri; }}\n"
+        return server + config.replace("//127.0.0.1:9869;", f"//{echo};")
+
+    frontend = start_frontend("6.10", edit_config=with_echo)
+
+    for page in ("/guac", "/spice", "/vnc"):
+        assert client.get(f"{frontend.url}{page}?socket=sesame").text == page
+    assert client.get(f"{frontend.url}/vm?pool_filter=-2").text == "/vm?pool_filter=-2"
+
+
+def test_no_log_is_outside_the_folder_of_logs() -> None:
+    """When its logs are rotated, nginx gives each to its workers' account, even /dev/null."""
+    templates = (ROOT / "roles").glob("*/templates/etc/nginx/**/*.j2")
+    configuration = "".join(template.read_text() for template in templates)
+    logs = re.findall(r"(?:access|error)_log (/[^\s;]+)", configuration)
+    assert {Path(log).parent for log in logs} == {Path("/var/log/nginx")}
