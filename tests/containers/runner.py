@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import re
 import resource
@@ -11,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
 import xml.etree.ElementTree as ET
 from collections.abc import Sequence
@@ -102,10 +104,11 @@ def _session_of(scenario: str) -> Session:
     return Session(f"{scenario}-{os.getpid()}")
 
 
-def run_scenario(name: str, *, quiet: bool) -> Outcome:
+def run_scenario(name: str, stopping: threading.Event, *, quiet: bool) -> Outcome:
     """Run `molecule test` for one scenario in a new session, and remove the session afterwards.
 
     With ``quiet``, the output goes to a log file. A scenario that ran no test counts as failed.
+    ``stopping`` is set once the whole run ends.
     """
     outcome = Outcome(name)
     started_at = time.monotonic()
@@ -117,6 +120,8 @@ def run_scenario(name: str, *, quiet: bool) -> Outcome:
         image_names = images_of(name)
         images.ensure(image_names)
         session.start()
+        if stopping.is_set():
+            raise SessionError("the run was interrupted")
         with log.open("w") as file:
             result = session.run(
                 ["bash", "-c", '"$@"; code=$?; times; exit $code', "bash",
@@ -161,15 +166,18 @@ def run_scenarios(names: Sequence[str], workers: int) -> int:
     images.ensure(sorted({image for name in names for image in images_of(name)}))
     quiet = len(names) > 1
     outcomes = []
+    stopping = threading.Event()
     with ThreadPoolExecutor(max_workers=workers) as pool:
         try:
-            for outcome in pool.map(lambda name: run_scenario(name, quiet=quiet), names):
+            for outcome in pool.map(lambda name: run_scenario(name, stopping, quiet=quiet), names):
                 outcomes.append(outcome)
                 print(_result_row(outcome), flush=True)
         finally:
             # After a signal, the pool would wait for the running scenarios to finish.
+            stopping.set()
             for name in names:
-                _session_of(name).end_processes()
+                with contextlib.suppress(SessionError):  # its own thread has just ended it
+                    _session_of(name).end_processes()
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
     print(
